@@ -1,7 +1,8 @@
 """Fixtures for all tests."""
 
+import gc
 import os
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 
 import hypothesis
 import pytest
@@ -17,7 +18,7 @@ from fixtures_models import (
     thinking_directory,
     thinking_file,
 )
-from halo_forge.models.base import wait_briefly
+from halo_forge.models.base import gc_paused, wait_briefly
 
 wait_briefly()  # before torch is loaded: several workers share the processors
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # commands are started by the hundred: to compile them once will do
@@ -46,6 +47,15 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if _OF_MODELS.intersection(getattr(item, "fixturenames", ())):
             item.add_marker("slow")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """The modules and the tests stay until the end, so the garbage collector need never look at them."""
+    with gc_paused():
+        collected = yield
+        gc.freeze()
+    return collected
 
 
 @pytest.fixture(autouse=True)

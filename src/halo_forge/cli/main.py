@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 
@@ -22,7 +23,9 @@ def main() -> None:
     _open_standard_streams()
     from halo_forge.cli.app import run  # takes most of the first tenth of a second
 
-    sys.exit(run())
+    status = run()
+    gc.freeze()  # or Python looks through all objects before it exits, which takes seconds once torch is loaded
+    sys.exit(status)
 
 
 def _stop(_number: int, _frame: object) -> None:

@@ -7,10 +7,12 @@ process at once: it takes the next one when it has capacity, so a slow consumer 
 
 from __future__ import annotations
 
+import gc
 import hashlib
 import os
 import threading
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import asdict, dataclass, replace
 from itertools import islice
 from typing import Protocol
@@ -168,6 +170,21 @@ def wait_briefly() -> None:
     """
     if "OMP_WAIT_POLICY" not in os.environ:
         os.environ.setdefault("GOMP_SPINCOUNT", "100")
+
+
+@contextmanager
+def gc_paused() -> Iterator[None]:
+    """Pause Python's garbage collector, to import torch and transformers.
+
+    They create a million objects that all stay, and looking through them again and again takes seconds.
+    """
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
 
 
 def is_url(model: str) -> bool:

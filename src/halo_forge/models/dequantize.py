@@ -22,7 +22,7 @@ from typing import Any
 
 from halo_forge.cache import cached_directory, file_sha256
 from halo_forge.errors import ModelError, first_line
-from halo_forge.models.base import SamplingSettings
+from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.gguf import read_header
 from halo_forge.models.llamacpp import same_tokens
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -49,6 +49,7 @@ def dequantized(gguf: Path) -> Path:
     return cached_directory("unpacked", [file_sha256(gguf), _FORMAT], lambda work: _unpack(gguf, work), cannot_store)
 
 
+@gc_paused()  # the reader of GGUF files also creates several objects for each token
 def _unpack(gguf: Path, work: Path) -> None:
     """Fill the directory `work`."""
     import transformers

@@ -18,7 +18,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from halo_forge.errors import EngineUnfit, ModelError, pip_install
-from halo_forge.models.base import Sampler, SamplingSettings, is_url, wait_briefly
+from halo_forge.models.base import Sampler, SamplingSettings, gc_paused, is_url, wait_briefly
 from halo_forge.models.built_in import MODELS, BuiltInModel
 from halo_forge.models.directories import is_hub_id, model_directory, models_in, short_name
 from halo_forge.models.openai.address import EXAMPLE, Address, api_key, parse_addresses
@@ -94,9 +94,9 @@ def _directory_engine(request: EngineRequest) -> Sampler:
             f"{pip_install(f'halo-forge[{engine}]')} ({advice})"
         )
     wait_briefly()
-    sampler: Callable[..., Sampler] = getattr(
-        import_module(f"halo_forge.models.{engine}.sampler"), _DIRECTORY_ENGINES[engine]
-    )
+    with gc_paused():
+        module = import_module(f"halo_forge.models.{engine}.sampler")
+    sampler: Callable[..., Sampler] = getattr(module, _DIRECTORY_ENGINES[engine])
     from halo_forge.models.hub import fetch
 
     path = source.path

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from halo_forge.models.base import SamplingSettings
+from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.directories import resolve
 from halo_forge.models.hub import fetch
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -87,7 +87,8 @@ def context_length(base: Path) -> int:
 
 def load_tokenizer(base: Path, settings: SamplingSettings) -> PromptTokenizer:
     """The prompt encoder for the model in a directory."""
-    from halo_forge.models.transformers.load import read_ends, read_tokenizer
+    with gc_paused():
+        from halo_forge.models.transformers.load import read_ends, read_tokenizer
 
     weights = resolve(base, fetch)
     return PromptTokenizer(read_tokenizer(weights), read_ends(weights), settings, str(base))

@@ -8,6 +8,7 @@ Everything else goes to standard error.
 
 from __future__ import annotations
 
+import gc
 import json
 import os
 import sys
@@ -15,13 +16,18 @@ import time
 import warnings
 from pathlib import Path
 
-import datasets
-import torch
-import transformers
-
 from halo_forge.errors import HaloForgeError, first_line
-from halo_forge.raft.train.lora_trainer import LoraTrainer, ReportProgress
+from halo_forge.models.base import gc_paused
 from halo_forge.raft.training import Job, check_figures, check_losses
+
+with gc_paused():
+    import datasets
+    import torch
+    import transformers
+
+    from halo_forge.raft.train.lora_trainer import LoraTrainer, ReportProgress
+
+    gc.freeze()  # later collections, and the one at exit, pass over the libraries
 
 
 def main(path: str) -> int:
