@@ -1,6 +1,6 @@
 """Training with small models: what counts in the loss, what comes out, that it comes out twice, and what is refused.
 
-The models have random weights, the tokenizer is a real one, whose padding is the token that ends an answer.
+The models have random weights, and the first tokens of a real tokenizer, which pads with the token that ends an answer.
 """
 
 from __future__ import annotations
@@ -43,6 +43,7 @@ from safetensors.torch import load_file
 
 from halo_forge.models.transformers.sampler import TransformersSampler
 from halo_forge.raft.train import lora_trainer as train
+from small_gguf import WORDS
 from small_models import ARCHITECTURES, GREEDY, SMALL, random_weights, samples_of, small_model
 
 pytestmark = pytest.mark.filterwarnings("ignore")  # four libraries warn of each other
@@ -64,10 +65,10 @@ def one_thread() -> Iterator[None]:
 
 
 @pytest.fixture(scope="module")
-def shared_base(model_directory: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+def shared_base(small_directory: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A small model."""
     place = tmp_path_factory.mktemp("shared") / "base"
-    small_model("llama", model_directory, place, num_hidden_layers=FEW_LAYERS)
+    small_model("llama", small_directory, place, num_hidden_layers=FEW_LAYERS)
     return place
 
 
@@ -291,13 +292,13 @@ def test_how_many_are_in_memory_at_once_changes_no_step(base: Path) -> None:
 
 
 @pytest.mark.parametrize("tied", [True, pytest.param(False, marks=pytest.mark.nightly)])
-def test_embeddings_are_left_alone(model_directory: Path, tmp_path: Path, tied: bool) -> None:
+def test_embeddings_are_left_alone(small_directory: Path, tmp_path: Path, tied: bool) -> None:
     """Where they are the last layer's weights too, one that is trained would change the other."""
     base = tmp_path / "base"
-    settings = {**SMALL, "num_hidden_layers": FEW_LAYERS, "tie_word_embeddings": tied}
+    settings = {**SMALL, "vocab_size": WORDS, "num_hidden_layers": FEW_LAYERS, "tie_word_embeddings": tied}
     random_weights(transformers.LlamaConfig(**settings), base)
     for file in ("tokenizer.json", "tokenizer_config.json"):
-        shutil.copy(model_directory / file, base)
+        shutil.copy(small_directory / file, base)
     given = job(base)
     trained(given)
     _merged_by_hand(base, given.place)
@@ -305,9 +306,9 @@ def test_embeddings_are_left_alone(model_directory: Path, tmp_path: Path, tied: 
     assert written(given.place / FINAL_MODEL) == written(given.place / ADAPTER)
 
 
-def test_weights_keep_the_type_that_they_came_in(model_directory: Path, tmp_path: Path) -> None:
+def test_weights_keep_the_type_that_they_came_in(small_directory: Path, tmp_path: Path) -> None:
     base = tmp_path / "base"
-    small_model("llama", model_directory, base, num_hidden_layers=FEW_LAYERS)
+    small_model("llama", small_directory, base, num_hidden_layers=FEW_LAYERS)
     transformers.AutoModelForCausalLM.from_pretrained(base, dtype=torch.bfloat16).save_pretrained(base)
     given = job(base)
     trained(given)

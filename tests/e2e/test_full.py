@@ -44,7 +44,7 @@ def calm(shared: CommandLine) -> tuple[CommandLine, Answer]:
 
 def begun(place: Path, request: pytest.FixtureRequest) -> CommandLine:
     """A directory with the model, problems to train on, and others to test with."""
-    directory = request.getfixturevalue("model_directory")  # skips where it cannot be made
+    directory = request.getfixturevalue("small_directory")  # skips where it cannot be made
     from small_models import talker
 
     digits = range(32, 42)  # tokens of the tokenizer
