@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 
 _SCAN_EVERY_S = 0.05
-_MAX_EMPTY_SCANS = 20  # a process that was just being started when halo-forge died shows its mark a little later
+_QUIET_S = 1.0  # a process that was just being started when halo-forge died shows its mark a little later
 _MAX_SCANS = 1200
 
 
@@ -40,10 +40,12 @@ def kill_after_exit(mark: str) -> None:
         signal.signal(number, signal.SIG_IGN)
     if sys.stdin.buffer.read():
         return
-    empty = 0
+    last_found = time.monotonic()
     for _ in range(_MAX_SCANS):
-        empty = 0 if kill_marked(mark) else empty + 1
-        if empty > _MAX_EMPTY_SCANS:
+        is_quiet = time.monotonic() - last_found > _QUIET_S  # read first, because this process may be paused
+        if kill_marked(mark):
+            last_found = time.monotonic()
+        elif is_quiet:
             return
         time.sleep(_SCAN_EVERY_S)
 
