@@ -19,8 +19,9 @@ from halo_forge.errors import JudgeError
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
 from halo_forge.sandbox.zygote import job
-from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample
+from halo_forge.types import Case, Language, Limits, Outcome, Problem
 from halo_forge.verifiers.base import JudgeContext
+from halo_forge.verifiers.interpreter import own_interpreter
 from halo_forge.verifiers.python import PythonVerifier
 from zygotes import (
     ANSWERS,
@@ -39,6 +40,7 @@ INTERRUPTED = """import contextlib, os, signal, sys, threading, time
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
 from halo_forge.types import Case, Language, Limits, Problem, Sample
+from halo_forge.verifiers.interpreter import own_interpreter
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python import PythonVerifier
 
@@ -72,6 +74,7 @@ from halo_forge.sandbox import proc
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
 from halo_forge.sandbox.zygote.host import RunningZygote
 from halo_forge.types import Case, Language, Limits, Problem, Sample
+from halo_forge.verifiers.interpreter import own_interpreter
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python import PythonVerifier
 
@@ -109,20 +112,24 @@ with contextlib.closing(BubblewrapSandbox()) as sandbox:
 """
 
 
-def test_sandboxes_share_the_processors(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Several processes judge at once in a cluster or a training, and each would else choose by chance."""
-    if len(os.sched_getaffinity(0)) < 2:
+@pytest.mark.parametrize("sandboxes", [1, 2])
+def test_jobs_at_the_same_time_get_different_processors(sandboxes: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Even if their zygotes last ran on the same one. Two sandboxes stand for two ranks, or two judges of a cluster."""
+    allowed = os.sched_getaffinity(0)
+    if len(allowed) < 2:
         pytest.skip("needs two processors")
     monkeypatch.setattr(job, "_MARK", f"test-{os.getpid()}")  # as if no other tests ran
-    problem = Problem("p", "", Language.PYTHON, cases=(Case("", "1\n"),))
-    with contextlib.closing(BubblewrapSandbox()) as first, contextlib.closing(BubblewrapSandbox()) as second:
-        used = []
-        for sandbox in (first, second):
-            verifier = PythonVerifier(JudgeContext(sandbox, Limits()))
-            assert verifier.verify(problem, Sample("p", 0, "print(1)")).passed
-            used.append({zygote.processor for idle in sandbox._zygotes._idle.values() for zygote in idle} - {None})
-        assert used[0]
-        assert used[0].isdisjoint(used[1])
+    kind = own_interpreter().zygote
+    with contextlib.ExitStack() as stack:
+        pools = [stack.enter_context(contextlib.closing(BubblewrapSandbox()))._zygotes for _ in range(sandboxes)]
+        for _ in range(3):
+            with pools[0].acquire(kind) as first:
+                os.sched_setaffinity(0, allowed)  # as in another thread
+                with pools[-1].acquire(kind) as second:
+                    used = [os.sched_getaffinity(proc.tree(zygote.process.pid)[-1]) for zygote in (first, second)]
+            assert used[0].isdisjoint(used[1])
+            for zygote in (first, second):
+                zygote.pin(min(allowed))
 
 
 def test_processes_are_kept_ready_when_many_commands_need_them() -> None:
@@ -178,6 +185,7 @@ def test_a_zygote_has_no_more_rights_than_it_needs(both: Both) -> None:
     source = """
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
 from halo_forge.verifiers.python import PythonVerifier
+from halo_forge.verifiers.interpreter import own_interpreter
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.types import Language, Limits
 from halo_forge.sandbox import proc

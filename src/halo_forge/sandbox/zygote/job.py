@@ -13,7 +13,6 @@ import random
 import re
 import socket
 import threading
-import zlib
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -35,6 +34,7 @@ if TYPE_CHECKING:
 
 _FIXED_BYTES, _SIZE_BYTES = 4096, 24  # of a message: its fixed part; what each string adds, such as a file's size
 _MARK = "halo-forge"  # prefix of the names that mark processors in use
+_RANDOM = random.Random()  # the shared generator may be seeded for a training, and must not advance
 _PID = re.compile(r"^Pid:\s*([1-9]\d*)$", re.MULTILINE)
 
 
@@ -165,7 +165,7 @@ class ZygotePool:
     usable: bool = True
     _idle: dict[Zygote, list[RunningZygote]] = field(default_factory=dict)
     _uses: Counter[Zygote] = field(default_factory=Counter)
-    _pinned: Counter[tuple[Zygote, int]] = field(default_factory=Counter)  # zygotes by kind and processor
+    _jobs: Counter[int] = field(default_factory=Counter)  # that are running, by the processor they are pinned to
     _owner: int = field(default_factory=os.getpid)
     _lock: threading.Lock = field(default_factory=threading.Lock)
     # bwrap ends with the thread that started it, but a zygote may outlive the thread that first needs it. So zygotes
@@ -184,7 +184,8 @@ class ZygotePool:
             raise JudgeError("a sandbox can't be used on the other side of a fork; open another one there")
         zygote = self._take(kind)
         try:
-            with _pinned_to(zygote.processor):
+            # Zygotes without a server are not pinned, because their forks may run programs with many threads.
+            with self._pinned(zygote) if kind.server else contextlib.nullcontext():
                 yield zygote
         except BaseException:
             zygote.usable = False
@@ -231,70 +232,55 @@ class ZygotePool:
                 raise NoZygotes("they were sent away")
             if idle := self._idle.get(kind):
                 return idle.pop()
-            starting = self._starter.submit(self._start, kind)
+            starting = self._starter.submit(self.start, kind)
         try:
             return starting.result()
         except BaseException:  # perhaps only the wait was interrupted, and the zygote still starts
             starting.add_done_callback(self._stop_started)
             raise
 
-    def _start(self, kind: Zygote) -> RunningZygote:
-        zygote = self.start(kind)
-        if kind.server:  # others are not pinned, because their forks may run programs with many threads
-            with self._lock:
-                processor, mark = self._choose_processor(kind)
-                self._pinned[kind, processor] += 1
-            zygote.pin(processor)
-            release = zygote.on_close
+    @contextlib.contextmanager
+    def _pinned(self, zygote: RunningZygote) -> Iterator[None]:
+        """Pin a zygote and this thread, which take turns, to the least used processor for one job.
 
-            def unpin() -> None:
-                release()
+        The choice is made for each job, because an idle zygote must not keep others from a processor.
+        """
+        allowed = os.sched_getaffinity(0)
+        with self._lock:
+            fewest = min(self._jobs[number] for number in allowed)
+            processor, mark = _claim([number for number in allowed if self._jobs[number] == fewest], zygote.processor)
+            self._jobs[processor] += 1
+        try:
+            if processor != zygote.processor:
+                zygote.pin(processor)
+            pin(0, {processor})
+            yield
+        finally:
+            if os.sched_getaffinity(0) == {processor}:  # otherwise other code has changed it
+                pin(0, allowed)
+            with self._lock:
+                self._jobs[processor] -= 1
                 if mark is not None:
                     mark.close()
-                with self._lock:
-                    self._pinned[kind, processor] -= 1
-
-            zygote.on_close = unpin
-        return zygote
-
-    def _choose_processor(self, kind: Zygote) -> tuple[int, socket.socket | None]:
-        """The processor for another zygote: one with few such of ours and, if possible, none of another process.
-
-        Several ranks of a training, or judges of a cluster, would otherwise share processors and leave others idle.
-        """
-        numbers = os.sched_getaffinity(0)
-        fewest = min(self._pinned[kind, number] for number in numbers)
-        equal = [number for number in numbers if self._pinned[kind, number] == fewest]
-        random.shuffle(equal)
-        name = f"{_MARK}-{zlib.crc32(repr(kind.start.argv).encode())}"
-        for number in equal:
-            mark = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-            try:
-                mark.bind(f"\0{name}-{number}")  # an abstract name: no file, and free again when this process has ended
-            except OSError:
-                mark.close()
-            else:
-                return number, mark
-        return equal[0], None
 
     def _stop_started(self, starting: Future[RunningZygote]) -> None:
         if not starting.cancelled() and starting.exception() is None:
             starting.result().close()
 
 
-@contextlib.contextmanager
-def _pinned_to(processor: int | None) -> Iterator[None]:
-    """Pin this thread to the processor of its zygote, if it has one and the thread may run there.
+def _claim(processors: list[int], preferred: int | None) -> tuple[int, socket.socket | None]:
+    """One of `processors` that no other process has claimed, if there is one, and the socket that holds the claim.
 
-    On a different processor it would keep that one's zygote waiting, while the processor of its own zygote is idle.
+    Several ranks of a training, or judges of a cluster, would otherwise share processors and leave others idle.
     """
-    before = os.sched_getaffinity(0)
-    if processor not in before:
-        yield
-        return
-    pin(0, {processor})
+    order = sorted(processors, key=lambda number: (number != preferred, _RANDOM.random()))
     try:
-        yield
-    finally:
-        if os.sched_getaffinity(0) == {processor}:  # otherwise other code has changed it
-            pin(0, before)
+        mark = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    except OSError:  # no free descriptor; the job reports that itself
+        return order[0], None
+    for number in order:
+        with contextlib.suppress(OSError):
+            mark.bind(f"\0{_MARK}-{number}")  # an abstract name: no file, and free again when this process has ended
+            return number, mark
+    mark.close()
+    return order[0], None
