@@ -58,14 +58,23 @@ def command(samples: str, output: str, *more: str) -> list[str]:
     ]  # fmt: skip
 
 
-def cost_ms(score: Callable[[str], None], short: int, long: int) -> float:
-    """Processor milliseconds of one verdict."""
+def cost_ms(score: Callable[[str], None], short: int, long: int) -> dict[str, float]:
+    """Milliseconds of one verdict. Only the elapsed time shows processors that are left idle."""
+    clocks: dict[str, Callable[[], float]] = {"processor": busy_s, "elapsed": time.monotonic}
     spent = []
     for count in (short, long):
-        before = busy_s()
+        before = {name: clock() for name, clock in clocks.items()}
         score(f"{count}.jsonl")
-        spent.append(busy_s() - before)
-    return (spent[1] - spent[0]) / (long - short) * 1000
+        spent.append({name: clock() - before[name] for name, clock in clocks.items()})
+    return {name: (spent[1][name] - spent[0][name]) / (long - short) * 1000 for name in clocks}
+
+
+def cost_row(clock: str, costs: list[list[dict[str, float]]]) -> str:
+    """A row of the table, from the local and the cluster's cost of each round."""
+    here, there = (statistics.median(cost[clock] for cost in column) for column in zip(*costs, strict=True))
+    ratios = [spread[clock] / local[clock] for local, spread in costs]
+    ratio = f"{statistics.median(ratios):.2f}x ({min(ratios):.2f} to {max(ratios):.2f})"
+    return f"| {clock} time of a verdict | {here:.1f} ms | {there:.1f} ms, {ratio} |"
 
 
 def peak_mb(cluster: RayCluster, place: Path, name: str, *more: str) -> float:
@@ -138,14 +147,13 @@ def main() -> None:
             ]
             stops = (signal.SIGINT, signal.SIGTERM, signal.SIGKILL)
             gone_s = max(gone_after_s(cluster, place, f"{options.long}.jsonl", how) for how in stops)
-    ours, theirs = (statistics.median(column) for column in zip(*costs, strict=True))
-    ratio = statistics.median(there / local for local, there in costs)
     print("\n## Judging on a Ray cluster\n")
     print(f"{measured_on(load, f'Ray {ray.__version__}')}\n")
     print(f"`python benchmarks/cluster.py --rounds {options.rounds}`: solutions of HumanEval on two nodes ", end="")
     print("with one processor each, and on this machine with two workers. Medians of the rounds.\n")
     print("| | local | cluster |\n|---|---|---|")
-    print(f"| processor time of a verdict | {ours:.1f} ms | {theirs:.1f} ms, {ratio:.2f}x |")
+    for clock in costs[0][0]:
+        print(cost_row(clock, costs))
     for count, (local, spread_mb) in zip(options.many, peaks, strict=True):
         print(f"| memory of the run's process, {count} samples | {local:.0f} MB | {spread_mb:.0f} MB |")
     print(f"\nAfter SIGINT, SIGTERM or SIGKILL of the run, its judges are gone within {gone_s:.1f} s; the goal is 2 s.")
