@@ -150,7 +150,8 @@ def main() -> None:
     print("\n## Judging on a Ray cluster\n")
     print(f"{measured_on(load, f'Ray {ray.__version__}')}\n")
     print(f"`python benchmarks/cluster.py --rounds {options.rounds}`: solutions of HumanEval on two nodes ", end="")
-    print("with one processor each, and on this machine with two workers. Medians of the rounds.\n")
+    print("with one processor each, and on this machine with two workers. Medians of the rounds; ", end="")
+    print("a ratio is the median of each round's own, with the least and the most.\n")
     print("| | local | cluster |\n|---|---|---|")
     for clock in costs[0][0]:
         print(cost_row(clock, costs))
