@@ -47,21 +47,25 @@ format: $(VENV)/installed-dev
 # what is used at its first import.
 INSTALL := $(PIP) install -qq --no-compile --constraint constraints.txt --editable
 
-$(VENV)/installed: pyproject.toml constraints.txt
-	@echo "installing halo-forge into $(VENV) (half a minute to two) ..."
+$(BIN)/pip:
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "halo-forge needs Python 3.11 or newer")'
 	@$(PYTHON) -m venv $(VENV)
+
+# Each of the three includes those before it, so that pip runs only once.
+$(VENV)/installed: pyproject.toml constraints.txt | $(BIN)/pip
+	@echo "installing halo-forge into $(VENV) (half a minute to two) ..."
 	@$(INSTALL) .
 	@touch $@
 
-$(VENV)/installed-dev: $(VENV)/installed
+$(VENV)/installed-dev: pyproject.toml constraints.txt | $(BIN)/pip
+	@echo "installing halo-forge and what tests it into $(VENV) (a minute or two) ..."
 	@$(INSTALL) '.[dev]'
-	@touch $@
+	@touch $(VENV)/installed $@
 
-$(VENV)/installed-engines: $(VENV)/installed-dev
+$(VENV)/installed-engines: pyproject.toml constraints.txt | $(BIN)/pip
 	@echo "installing torch, transformers, trl, openvino and Ray into $(VENV) (a few minutes, 1.5 GB) ..."
-	@$(INSTALL) '.[cluster,openvino,train]'
-	@touch $@
+	@$(INSTALL) '.[dev,cluster,openvino,train]'
+	@touch $(VENV)/installed $(VENV)/installed-dev $@
 
 clean:
 	rm -rf $(VENV) .mypy_cache .pytest_cache .ruff_cache .hypothesis
