@@ -43,8 +43,7 @@ from safetensors.torch import load_file
 
 from halo_forge.models.transformers.sampler import TransformersSampler
 from halo_forge.raft.train import lora_trainer as train
-from small_gguf import WORDS
-from small_models import ARCHITECTURES, GREEDY, SMALL, random_weights, samples_of, small_model
+from small_models import ARCHITECTURES, GREEDY, samples_of, small_model
 
 pytestmark = pytest.mark.filterwarnings("ignore")  # four libraries warn of each other
 
@@ -295,10 +294,7 @@ def test_how_many_are_in_memory_at_once_changes_no_step(base: Path) -> None:
 def test_embeddings_are_left_alone(small_directory: Path, tmp_path: Path, tied: bool) -> None:
     """Where they are the last layer's weights too, one that is trained would change the other."""
     base = tmp_path / "base"
-    settings = {**SMALL, "vocab_size": WORDS, "num_hidden_layers": FEW_LAYERS, "tie_word_embeddings": tied}
-    random_weights(transformers.LlamaConfig(**settings), base)
-    for file in ("tokenizer.json", "tokenizer_config.json"):
-        shutil.copy(small_directory / file, base)
+    small_model("llama", small_directory, base, num_hidden_layers=FEW_LAYERS, tie_word_embeddings=tied)
     given = job(base)
     trained(given)
     _merged_by_hand(base, given.place)

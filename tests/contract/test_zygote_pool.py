@@ -40,7 +40,6 @@ INTERRUPTED = """import contextlib, os, signal, sys, threading, time
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
 from halo_forge.types import Case, Language, Limits, Problem, Sample
-from halo_forge.verifiers.interpreter import own_interpreter
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python import PythonVerifier
 
@@ -74,7 +73,6 @@ from halo_forge.sandbox import proc
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
 from halo_forge.sandbox.zygote.host import RunningZygote
 from halo_forge.types import Case, Language, Limits, Problem, Sample
-from halo_forge.verifiers.interpreter import own_interpreter
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python import PythonVerifier
 
@@ -185,7 +183,6 @@ def test_a_zygote_has_no_more_rights_than_it_needs(both: Both) -> None:
     source = """
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
 from halo_forge.verifiers.python import PythonVerifier
-from halo_forge.verifiers.interpreter import own_interpreter
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.types import Language, Limits
 from halo_forge.sandbox import proc
