@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import subprocess
+import sys
 
 import pytest
 
@@ -110,3 +112,11 @@ def test_a_plug_in_says_where_it_failed(ready: CommandLine) -> None:
     details = {line["detail"] for line in ready.lines("x.samples.jsonl") if line["outcome"] == "judge_error"}
     (detail,) = details
     assert detail.startswith("KeyError: 'oops' (hf_words.py:")
+
+
+def test_a_file_that_a_plug_in_leaves_open_is_flushed_at_exit(halo: CommandLine) -> None:
+    """A module and its functions refer to each other, so only the garbage collector closes the file."""
+    (halo.directory / "logs.py").write_text("log = open('log', 'w')\ndef note():\n    log.write('kept')\n")
+    script = "__import__('logs').note(); from halo_forge.cli.main import main; main()"
+    subprocess.run([sys.executable, "-c", script, "--help"], cwd=halo.directory, capture_output=True, check=True)
+    assert (halo.directory / "log").read_text() == "kept"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import os
 import sys
 
@@ -23,9 +22,7 @@ def main() -> None:
     _open_standard_streams()
     from halo_forge.cli.app import run  # takes most of the first tenth of a second
 
-    status = run()
-    gc.freeze()  # or Python looks through all objects before it exits, which takes seconds once torch is loaded
-    sys.exit(status)
+    sys.exit(run())
 
 
 def _stop(_number: int, _frame: object) -> None:
