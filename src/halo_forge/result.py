@@ -38,7 +38,11 @@ Bounds = tuple[Rate, Rate]
 
 class _Part(BaseModel):
     model_config = ConfigDict(
-        frozen=True, extra="ignore", use_attribute_docstrings=True, json_schema_extra={"additionalProperties": False}
+        frozen=True,
+        extra="ignore",
+        use_attribute_docstrings=True,
+        json_schema_extra={"additionalProperties": False},
+        defer_build=True,
     )
 
 

@@ -12,9 +12,10 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterable, Iterator, Mapping, MutableSet
-from dataclasses import asdict, dataclass, field, fields, replace
+from collections.abc import Container, Iterable, Iterator, Mapping, MutableSet
+from dataclasses import dataclass, field, fields, replace
 from enum import StrEnum
+from functools import cached_property
 from typing import Any
 
 from halo_forge.languages import Language as Language  # re-exported, because other modules import it from here
@@ -178,7 +179,7 @@ class Case:
     expected_output: str
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Problem:
     """One task for a model.
 
@@ -239,7 +240,7 @@ class Problem:
             return TestStyle(self.framework) if self.language is Language.PYTHON else TestStyle.PROGRAM
         return TestStyle.OUTPUT if self.cases else TestStyle.COMPILE
 
-    @property
+    @cached_property  # a run asks several times, and tests may have many megabytes
     def hash(self) -> str:
         """SHA-256 (first 16 hex digits) of everything that affects a verdict or a generation.
 
@@ -256,7 +257,7 @@ class Problem:
 
 def _content(value: Any) -> dict[str, Any]:
     """A nested value's part of the hash: all its fields, except a default `case_sensitive`, which was added later."""
-    content = asdict(value)
+    content = {f.name: getattr(value, f.name) for f in fields(value)}
     if isinstance(value, Comparison) and value.case_sensitive:
         del content["case_sensitive"]
     return content
@@ -294,6 +295,7 @@ class Sample:
 
 
 SampleKey = tuple[str, int]
+_BLOCK = 1024  # indices that share one integer in `SampleKeys`; a file may give a sample any index, however large
 
 
 class SampleKeys(MutableSet[SampleKey]):
@@ -302,33 +304,46 @@ class SampleKeys(MutableSet[SampleKey]):
     While one thread changes it, others may ask whether it has a key.
     """
 
-    _BLOCK = 1024  # indices that share one integer; a file may give a sample any index, however large
-
     def __init__(self, keys: Iterable[SampleKey] = ()) -> None:
         self._bits: dict[tuple[str, int], int] = {}  # by problem and block
         for key in keys:
             self.add(key)
 
     def __contains__(self, key: Any) -> bool:
-        block, bit = divmod(key[1], self._BLOCK)
-        return bool(self._bits.get((key[0], block), 0) >> bit & 1)
+        index: int = key[1]
+        return self._bits.get((key[0], index // _BLOCK), 0) >> index % _BLOCK & 1 == 1
 
     def __iter__(self) -> Iterator[SampleKey]:
         for (problem_id, block), bits in self._bits.items():
-            yield from ((problem_id, block * self._BLOCK + bit) for bit in range(bits.bit_length()) if bits >> bit & 1)
+            yield from ((problem_id, block * _BLOCK + bit) for bit in range(bits.bit_length()) if bits >> bit & 1)
 
     def __len__(self) -> int:
         return sum(bits.bit_count() for bits in self._bits.values())
 
+    def count(self, problems: Container[str], below: int | None) -> int:
+        """How many keys are of these problems, and have an index below `below` if that is given."""
+        total = 0
+        for (problem_id, block), bits in self._bits.items():
+            if problem_id in problems:
+                beyond = 0 if below is None else bits >> max(0, below - block * _BLOCK)
+                total += bits.bit_count() - beyond.bit_count()
+        return total
+
     def add(self, value: SampleKey) -> None:
         """Add a key."""
-        block, bit = divmod(value[1], self._BLOCK)
-        self._bits[value[0], block] = self._bits.get((value[0], block), 0) | 1 << bit
+        self.add_new(value)
+
+    def add_new(self, key: SampleKey) -> bool:
+        """Add a key. Returns whether it was missing."""
+        block, bit = (key[0], key[1] // _BLOCK), 1 << key[1] % _BLOCK
+        bits = self._bits.get(block, 0)
+        self._bits[block] = bits | bit
+        return not bits & bit
 
     def discard(self, value: SampleKey) -> None:
         """Remove a key if it is there."""
         if value in self:
-            block, bit = divmod(value[1], self._BLOCK)
+            block, bit = divmod(value[1], _BLOCK)
             self._bits[value[0], block] ^= 1 << bit
 
 

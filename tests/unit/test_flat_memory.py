@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from halo_forge.store.resume import Progress
+from halo_forge.store.resume import Progress, Scope
 from halo_forge.types import Outcome, SampleKey, SampleKeys
 
 KEYS = st.tuples(st.sampled_from(["a", "b"]), st.sampled_from([0, 1, 63, 64, 1023, 1024, 1025, 10**30]))
@@ -98,3 +98,9 @@ def test_sample_keys_behave_like_a_set(steps: list[tuple[str, SampleKey]], other
         assert (sorted(keys), len(keys)) == (sorted(plain), len(plain))
     assert {key for key in others if key in keys} == others & plain
     assert set(keys - others) == plain - others
+
+
+@given(st.sets(KEYS), st.sampled_from([None, 0, 1, 64, 1023, 1024, 1025, 2048]))
+def test_a_scope_counts_the_keys_that_it_has(keys: set[SampleKey], samples: int | None) -> None:
+    scope = Scope({"a"}, samples)
+    assert scope.count(SampleKeys(keys)) == sum(map(scope.has, keys))

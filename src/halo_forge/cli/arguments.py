@@ -24,10 +24,11 @@ from halo_forge.models.prompting import longest_answer, longest_prompt
 from halo_forge.models.registry import EngineRequest, ModelSource, open_sampler
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.files import Source, open_file, read_text, stem
-from halo_forge.report.comparison_formats import to_human_eval
 from halo_forge.store import JudgedSample, RunFiles
 from halo_forge.store.files import atomic_write, store_errors
-from halo_forge.types import JSONObject
+from halo_forge.types import JSONObject, Outcome, Verdict
+
+_LONGEST_REASON = 200  # characters, in a line of --results-jsonl
 
 
 @contextlib.contextmanager
@@ -229,6 +230,24 @@ def lines_of_run(judged: Iterable[JudgedSample]) -> Iterator[JSONObject]:
     for one in judged:
         sample = one.sample
         yield {"task_id": sample.problem_id, sample.form.value: sample.text, **to_human_eval(one.verdict)}
+
+
+def to_human_eval(verdict: Verdict) -> JSONObject:
+    """The two keys to add to a line of samples: ``result`` as text, and ``passed``.
+
+    ``passed`` is ``null`` if the sample could not be judged, because neither true nor false would be correct.
+    """
+    reason = next(iter(verdict.detail.splitlines()), "")[:_LONGEST_REASON]
+    match verdict.outcome:
+        case Outcome.ACCEPTED:
+            result = "passed"
+        case Outcome.TIME_LIMIT:
+            result = "timed out"
+        case Outcome.JUDGE_ERROR:
+            result = f"not judged: {reason}"
+        case outcome:
+            result = f"failed: {outcome.value}: {reason}".removesuffix(": ")
+    return {"result": result, "passed": None if verdict.outcome is Outcome.JUDGE_ERROR else verdict.passed}
 
 
 def file_or_in_folder(typed: str, name: str) -> Path:

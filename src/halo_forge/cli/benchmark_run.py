@@ -6,7 +6,7 @@ from dataclasses import asdict, replace
 from functools import partial
 
 from halo_forge.benchmark import generate_missing
-from halo_forge.cli import arguments, config, reporting
+from halo_forge.cli import arguments, config
 from halo_forge.cli import judging as judges
 from halo_forge.cli.app import again, note, stoppable
 from halo_forge.cli.progress import Counts
@@ -75,8 +75,8 @@ def run_benchmark(options: RunOptions) -> int:
         }  # fmt: skip
         problems = judging.problems.problems
         total = plan.samples * len(problems)
-        counts = Counts(total=total, to_generate=0)
         scope = Scope({problem.id for problem in problems}, plan.samples)
+        counts = Counts(total=total, to_generate=0, scope=scope)
         rejudge = again({"--rejudge": None})
         join = config.ContinueRun(
             judging.problems, options.prompts, rejudge=options.rejudge,
@@ -84,7 +84,7 @@ def run_benchmark(options: RunOptions) -> int:
         )  # fmt: skip
         with RunStore.open(
             output, config.stored_settings(settings, judging.problems), fresh=options.fresh, rejudge=options.rejudge,
-            on_verdict=counts.resumed_in(scope), reconcile=join,
+            on_verdict=counts.resumed, reconcile=join,
         ) as store:  # fmt: skip
             waiting = scope.count(store.waiting_keys)
             counts.to_generate = total - counts.already_judged - waiting
@@ -119,11 +119,8 @@ def run_benchmark(options: RunOptions) -> int:
             )  # fmt: skip
             status = judges.deliver(result, judging.problems, store, options, failure)
             arguments.write_sample_results(sample_results, arguments.lines_of_run(scope.of(store.read_judged())))
-            if trackers:
-                reporting.track(trackers, result, store.files, cancel)
-        if page is not None:
-            reporting.write_page_of_run(page, output)
-        return status
+            judges.publish(result, store.files, trackers, page, cancel)
+            return status
 
 
 def _sampling(options: RunOptions, protocol: Protocol | None) -> SamplingSettings:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from itertools import islice
 from pathlib import Path
 
-from halo_forge.cli import arguments, config, reporting
+from halo_forge.cli import arguments, config
 from halo_forge.cli import judging as judges
 from halo_forge.cli.app import note, stoppable
 from halo_forge.cli.progress import Counts
@@ -18,7 +18,6 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.files import stem
 from halo_forge.problems.samples import raw_samples, read_samples
 from halo_forge.protocols import find_protocol
-from halo_forge.report.comparison_formats import to_human_eval
 from halo_forge.store import GeneratedSample, RunFiles, RunStore, Scope, Times
 from halo_forge.store.identity import read_identity
 from halo_forge.summary import summarize
@@ -54,8 +53,8 @@ def score_samples(options: ScoreOptions) -> int:
         settings |= config.shard_settings(shard, options.prompts, all_problems)
         identity = config.stored_settings(settings, judging.problems)
         identity["samples_file"] = {**source, "problems": problems.hash}  # the number of samples depends on them
-        counts = Counts(total=counted.total, to_generate=0)
         scope = Scope({problem.id for problem in problems.problems})
+        counts = Counts(total=counted.total, to_generate=0, scope=scope)
         others: tuple[str, ...] = ()
         match stored:
             case {"samples_file": {"sha256": str(sha256)}} if sha256 != counted.sha256:  # added samples do not matter
@@ -66,9 +65,7 @@ def score_samples(options: ScoreOptions) -> int:
             advice="judge all its samples again with --fresh, which keeps the old verdicts aside",
             others=others,
         )  # fmt: skip
-        with RunStore.open(
-            output, identity, fresh=options.fresh, on_verdict=counts.resumed_in(scope), reconcile=join
-        ) as store:
+        with RunStore.open(output, identity, fresh=options.fresh, on_verdict=counts.resumed, reconcile=join) as store:
             store.ensure_writable()
             remaining = counts.total - counts.already_judged
             is_whole = judges.is_whole_run(store, scope)
@@ -87,10 +84,7 @@ def score_samples(options: ScoreOptions) -> int:
             )  # fmt: skip
             status = judges.deliver(result, judging.problems, store, options, None)
             arguments.write_sample_results(sample_results, _result_lines(counted, problems, store))
-            if page is not None:
-                reporting.write_page_of_run(page, output)
-            if trackers:
-                reporting.track(trackers, result, store.files, cancel)
+            judges.publish(result, store.files, trackers, page, cancel)
             return status
 
 
@@ -117,6 +111,6 @@ def _not_judged(
 
 def _result_lines(counted: CountedSamples, problems: ProblemSet, store: RunStore) -> Iterator[JSONObject]:
     """The samples in the order of their file, each with its outcome."""
-    verdicts = {judged.sample.key: to_human_eval(judged.verdict) for judged in store.read_judged()}
+    verdicts = {judged.sample.key: arguments.to_human_eval(judged.verdict) for judged in store.read_judged()}
     for found in islice(raw_samples(counted.path, problems), counted.total):
         yield {**found.record, **verdicts[found.sample.key]}

@@ -251,9 +251,9 @@ def stored_settings(settings: JSONObject, problems: ProblemSet) -> JSONObject:
 def _problem_hashes(problems: ProblemSet) -> dict[str, dict[str, str]]:
     """Two hashes for each problem id: of everything that decides its verdicts, and of what the model gets from it."""
     prompts = {
-        problem.id: replace(
-            Problem(problem.id, problem.prompt, problem.language), prompt_is_code=problem.prompt_is_code,
-            stop=problem.stop, sampling=problem.sampling,
+        problem.id: Problem(
+            problem.id, problem.prompt, problem.language, prompt_is_code=problem.prompt_is_code, stop=problem.stop,
+            sampling=problem.sampling,
         ).hash
         for problem in problems.problems
     }  # fmt: skip

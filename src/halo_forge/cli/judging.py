@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import asdict, dataclass, replace
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halo_forge import __version__
@@ -30,7 +31,7 @@ from halo_forge.protocols.base import Protocol
 from halo_forge.report.terminal import next_steps, render
 from halo_forge.result import Result
 from halo_forge.sandbox.registry import FairSandbox, open_sandbox
-from halo_forge.store import GeneratedSample, RunStore, Scope
+from halo_forge.store import GeneratedSample, RunFiles, RunStore, Scope
 from halo_forge.types import JSONObject, Outcome, Sample, TestStyle
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.extract import program_digest
@@ -256,6 +257,20 @@ def deliver(
             note(f"not judged, {count}: {reason}")
         note(f"{result.unscored} samples could not be judged; mend the cause, or ask halo-forge doctor; {go_on}")
     return NOT_ALL_JUDGED if result.missing or result.unscored else 0
+
+
+def publish(
+    result: Result, files: RunFiles, trackers: tuple[str, ...], page: Path | None, cancel: threading.Event
+) -> None:
+    """Log a result to the trackers and write its HTML report, if the user asked for that."""
+    if not trackers and page is None:
+        return
+    from halo_forge.cli import reporting  # takes a tenth of the time of all imports
+
+    if trackers:
+        reporting.track(trackers, result, files, cancel)
+    if page is not None:
+        reporting.write_page_of_run(page, files.result)
 
 
 def report_stopped(store: RunStore) -> int:

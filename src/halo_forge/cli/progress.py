@@ -9,7 +9,7 @@ import contextlib
 import heapq
 import threading
 import time
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -203,6 +203,7 @@ class Counts:
     Attributes:
         total: samples that the run will have when it is complete.
         to_generate: samples that this session has to generate.
+        scope: the samples of earlier sessions that count; ``None`` means all.
         already_generated, already_judged: samples from earlier sessions; see `resumed`.
         generated_now, judged_now: samples from this session.
         tokens: tokens that this session generated.
@@ -211,6 +212,7 @@ class Counts:
 
     total: int
     to_generate: int
+    scope: Scope | None = None
     already_generated: int = 0
     already_judged: int = 0
     generated_now: int = 0
@@ -220,24 +222,16 @@ class Counts:
     is_busy: Callable[[], bool] = lambda: False
     judged_at_last_sample: int = 0  # `judged_now` when the last sample was generated
     started: float = field(default_factory=time.monotonic)
-    _outcomes: Counter[Outcome] = field(default_factory=Counter)
+    _outcomes: dict[Outcome, int] = field(default_factory=lambda: dict.fromkeys(Outcome, 0))
     _problems: defaultdict[str, _Problem] = field(default_factory=lambda: defaultdict(_Problem))
     _interim_results: tuple[float, InterimResults] | None = None
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def resumed(self, key: SampleKey, outcome: Outcome, wall_s: float | None) -> None:
-        """Count a verdict of an earlier session. Call this only before the work begins."""
-        self.already_judged += 1
-        self._count(key[0], outcome, wall_s)
-
-    def resumed_in(self, scope: Scope) -> Callable[[SampleKey, Outcome, float | None], None]:
-        """A callback that calls `resumed` for samples in `scope` and ignores all others."""
-
-        def see(key: SampleKey, outcome: Outcome, wall_s: float | None) -> None:
-            if scope.has(key):
-                self.resumed(key, outcome, wall_s)
-
-        return see
+        """Count a verdict of an earlier session if it is in `scope`. Call this only before the work begins."""
+        if self.scope is None or self.scope.has(key):
+            self.already_judged += 1
+            self._count(key[0], outcome, wall_s)
 
     def generated(self, sample: Sample) -> None:
         """See `Listener`."""
@@ -298,7 +292,7 @@ class Counts:
             return self._interim_results[1]
         with self._lock:  # held only briefly, because the judging threads wait for it
             problems = [(name, one.n, one.passed, one.timed, one.seconds) for name, one in self._problems.items()]
-            outcomes = tuple((outcome, self._outcomes[outcome]) for outcome in Outcome if self._outcomes[outcome])
+            outcomes = tuple((outcome, count) for outcome, count in self._outcomes.items() if count)
         pass_at_1 = mean_pass_at_k([(n, passed) for _, n, passed, _, _ in problems if n], 1)
         means = [(name, seconds / timed) for name, _, _, timed, seconds in problems if timed]
         standing = InterimResults(pass_at_1, outcomes, tuple(heapq.nlargest(3, means, key=lambda mean: mean[1])))

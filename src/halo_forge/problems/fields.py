@@ -20,7 +20,7 @@ from halo_forge.errors import closest, json_type, quote
 from halo_forge.problems.files import Record, Source
 from halo_forge.types import JSONObject
 
-STRICT = ConfigDict(strict=True, extra="ignore", frozen=True)
+STRICT = ConfigDict(strict=True, extra="ignore", frozen=True, defer_build=True)
 
 Model = TypeVar("Model", bound=BaseModel)
 

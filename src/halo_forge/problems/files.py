@@ -215,8 +215,12 @@ def reject_nan(item: Item, source: Source) -> None:
         raise source.bad(BAD_NUMBER, item if item.unit == "line" else None)  # in a list, it may be any item
 
 
-def read_items(stream: ByteStream, source: Source) -> Iterator[Item]:
-    """Yield each JSON value of `stream`, of any type: one per line that is not blank, or the items of one list."""
+def read_items(stream: ByteStream, source: Source, skip: Callable[[bytes], bool] | None = None) -> Iterator[Item]:
+    """Yield each JSON value of `stream`, of any type: one per line that is not blank, or the items of one list.
+
+    Args:
+        skip: whether to leave a line of JSONL out. It is not asked about the first one, which shows the format.
+    """
     from halo_forge.problems import tables  # which needs this module
 
     lines, first = _lines(stream, source), True
@@ -224,6 +228,8 @@ def read_items(stream: ByteStream, source: Source) -> Iterator[Item]:
         yield from tables.read_csv((_decode(raw, source, number) for number, raw in lines), source)
         return
     for number, raw in lines:
+        if skip is not None and not first and skip(raw):
+            continue
         if first and raw.startswith(tables.MAGIC):
             yield from tables.read_table(raw + _read(stream.read, -1, source, None), source)
             return

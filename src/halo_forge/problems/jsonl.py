@@ -54,7 +54,7 @@ Stop = Annotated[Characters, Field(min_length=1)]  # whitespace alone is allowed
 class CaseRecord(BaseModel):
     """One item of ``cases``. Unknown keys are an error, because ignoring an ``input`` would give wrong verdicts."""
 
-    model_config = ConfigDict(strict=True, extra="forbid", frozen=True)
+    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
 
     expected_output: str
     stdin: str = ""

@@ -1,6 +1,6 @@
-"""Results for other programs and papers: a `Comparison` as JSON, CSV, Markdown and LaTeX, and verdicts for human-eval.
+"""Results for other programs and papers: a `Comparison` as JSON, CSV, Markdown and LaTeX.
 
-JSON and CSV have unrounded numbers. Keys: docs/compare.md and docs/results.md.
+JSON and CSV have unrounded numbers. Keys: docs/compare.md.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from dataclasses import asdict
 
 from halo_forge.comparison import COMPARISON, Comparison, Pair, Row
 from halo_forge.report.comparison_text import against_baseline, comparison_table, headline, sentence, verdict
-from halo_forge.types import Estimate, JSONObject, Outcome, Verdict
+from halo_forge.types import Estimate, JSONObject
 
 
 def to_json(comparison: Comparison) -> JSONObject:
@@ -172,24 +172,3 @@ def _numbers(comparison: Comparison, row: Row) -> Iterator[tuple[str, object]]:
 
 def _estimate(name: str, estimate: Estimate) -> Iterator[tuple[str, object]]:
     yield from ((name, estimate.value), (f"{name}_low", estimate.low), (f"{name}_high", estimate.high))
-
-
-_LONGEST_REASON = 200  # characters of the reason
-
-
-def to_human_eval(verdict: Verdict) -> JSONObject:
-    """The two keys to add to a line of samples: ``result`` as text, and ``passed``.
-
-    ``passed`` is ``null`` if the sample could not be judged, because neither true nor false would be correct.
-    """
-    reason = next(iter(verdict.detail.splitlines()), "")[:_LONGEST_REASON]
-    match verdict.outcome:
-        case Outcome.ACCEPTED:
-            result = "passed"
-        case Outcome.TIME_LIMIT:
-            result = "timed out"
-        case Outcome.JUDGE_ERROR:
-            result = f"not judged: {reason}"
-        case outcome:
-            result = f"failed: {outcome.value}: {reason}".removesuffix(": ")
-    return {"result": result, "passed": None if verdict.outcome is Outcome.JUDGE_ERROR else verdict.passed}

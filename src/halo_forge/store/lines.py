@@ -24,6 +24,7 @@ from halo_forge.types import FinishReason, JSONObject, Outcome, Sample, SampleFo
 T = TypeVar("T")
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
+_BUFFER_BYTES = 1 << 18  # the default holds only a few lines
 _MAX = 1e15  # more than any time in seconds; excludes infinities and NaN
 Seconds = Annotated[float, Field(gt=-_MAX, lt=_MAX, allow_inf_nan=False), msgspec.Meta(gt=-_MAX, lt=_MAX)]
 
@@ -91,7 +92,7 @@ class PhaseSpans:
 class GeneratedLine(BaseModel):
     """A line of ``x.generated.jsonl``. Definitions: docs/results.md."""
 
-    model_config = ConfigDict(strict=True, frozen=True, extra="ignore")
+    model_config = ConfigDict(strict=True, frozen=True, extra="ignore", defer_build=True)
 
     problem_id: str
     index: Annotated[int, Field(ge=0), msgspec.Meta(ge=0)]
@@ -196,8 +197,7 @@ def read_samples_file(path: Path) -> Iterator[JudgedSample]:
                     fault = error.errors(include_url=False)[0]
                     reason = f"{'.'.join(map(str, fault['loc'])) or 'the line'}: {fault['msg']}"
                 raise SampleFileError(f"{path}:{number}: not a judged sample: {reason}") from error
-            if judged.sample.key not in seen:
-                seen.add(judged.sample.key)
+            if seen.add_new(judged.sample.key):
                 yield judged
     except OSError as error:
         raise SampleFileError(f"cannot read {path}: {error.strerror}") from error
@@ -208,7 +208,7 @@ def read_lines(path: Path) -> Iterator[bytes]:
 
     Reading stops after a line without a line end, even if more is appended during iteration.
     """
-    with path.open("rb") as file:
+    with path.open("rb", _BUFFER_BYTES) as file:
         for raw in file:
             yield raw
             if not raw.endswith(b"\n"):

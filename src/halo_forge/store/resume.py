@@ -10,6 +10,7 @@ is in both files counts as judged, unless its verdict is `Outcome.JUDGE_ERROR`.
 from __future__ import annotations
 
 from array import array
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field, replace
@@ -43,17 +44,17 @@ class VerdictIndex:
     check that the line it finds is on the same program.
     """
 
-    _buckets: dict[int, tuple[array[int], array[int]]] = field(default_factory=dict)  # hashes, and their offsets
+    _buckets: defaultdict[int, tuple[array[int], array[int]]] = field(
+        default_factory=lambda: defaultdict(lambda: (array("q"), array("q")))  # hashes, and their offsets
+    )
 
     def add(self, program: str | None, outcome: str, offset: int) -> None:
         """Record the line at `offset`. Only the first line on a program counts."""
         if program is None or outcome == Outcome.JUDGE_ERROR:
             return
-        bucket = hash(program) % _BUCKETS
-        if bucket not in self._buckets:
-            self._buckets[bucket] = array("q"), array("q")
-        hashes, offsets = self._buckets[bucket]
-        hashes.append(hash(program))
+        number = hash(program)
+        hashes, offsets = self._buckets[number % _BUCKETS]
+        hashes.append(number)
         offsets.append(offset)
 
     def find(self, program: str) -> int | None:
@@ -61,7 +62,7 @@ class VerdictIndex:
         try:
             hashes, offsets = self._buckets[hash(program) % _BUCKETS]
             return offsets[hashes.index(hash(program))]
-        except (KeyError, ValueError):
+        except ValueError:
             return None
 
 
@@ -83,8 +84,8 @@ class Progress:
     def skip_sessions(self, times: Times) -> None:
         """Make sure that the next session's number is above those in `times`."""
         for session in (times.generation_session, times.judging_session):
-            if session is not None:
-                self.session = max(self.session, session + 1)
+            if session is not None and session >= self.session:
+                self.session = session + 1
 
 
 def resume(files: RunFiles, on_verdict: OnVerdict) -> Progress:
@@ -108,10 +109,9 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> Progress:
         key = line.problem_id, line.index
         if line.outcome is Outcome.JUDGE_ERROR:
             errors.add(key)
-        elif key in progress.judged:
+        elif not progress.judged.add_new(key):
             needs_rewrite = True
         else:
-            progress.judged.add(key)
             progress.verdicts.add(line.program, line.outcome, offset)
             on_verdict(key, line.outcome, line.wall_s)
     for _, generated in decode_lines(files.generated, decode_generated):
@@ -181,9 +181,9 @@ class Scope:
         """Whether the result covers this sample."""
         return key[0] in self.problems and (self.samples is None or key[1] < self.samples)
 
-    def count(self, keys: Iterable[SampleKey]) -> int:
+    def count(self, keys: SampleKeys) -> int:
         """How many of `keys` the result covers."""
-        return sum(map(self.has, keys))
+        return keys.count(self.problems, self.samples)
 
     def of(self, judged: Iterable[JudgedSample], *, timed: bool = True) -> Iterator[JudgedSample]:
         """The covered samples, as if the run had no others.

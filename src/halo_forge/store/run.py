@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import threading
 from collections.abc import Iterable, Iterator
-from collections.abc import Set as AbstractSet
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -28,7 +27,7 @@ from halo_forge.store.lines import (
     read_samples_file,
 )
 from halo_forge.store.resume import OnVerdict, Progress, requeue_judged, resume
-from halo_forge.types import JSONObject, Sample, SampleKey, SampleKeys, Verdict
+from halo_forge.types import JSONObject, Sample, SampleKeys, Verdict
 
 
 class RunStore:
@@ -99,12 +98,12 @@ class RunStore:
                 raise
 
     @property
-    def judged_keys(self) -> AbstractSet[SampleKey]:
+    def judged_keys(self) -> SampleKeys:
         """The samples that have a verdict. This is the store's own set: do not keep or change it."""
         return self._judged
 
     @property
-    def waiting_keys(self) -> AbstractSet[SampleKey]:
+    def waiting_keys(self) -> SampleKeys:
         """The samples that are generated but not judged, from this session or earlier ones. The store's own set."""
         return self._waiting
 

@@ -18,6 +18,7 @@ import os
 from collections import Counter
 from collections.abc import Container, Iterator
 from dataclasses import dataclass
+from functools import partial
 
 from halo_forge.errors import SampleFileError
 from halo_forge.problems.base import ProblemSet
@@ -40,16 +41,15 @@ class RawSample:
 def read_samples(path: str, problem_set: ProblemSet, without: Container[SampleKey] = ()) -> Iterator[Sample]:
     """Yield the samples of a file or folder in order.
 
-    Samples in `without` are skipped, and so are those of problems that a limit left out.
+    Samples of problems that a limit left out are skipped. So are those in `without`, which are not always checked.
 
     Raises:
         SampleFileError: before the first sample, if the file cannot be read; later, if a line is invalid or names an
             unknown problem; at the end, if there was no sample of the chosen problems. The message is one line,
             ``FILE:LINE: what is wrong; …``.
     """
-    for answer, key in _numbered(path, problem_set):
-        if key not in without:
-            yield Sample(*key, **answer.fields)
+    for answer, key in _numbered(path, problem_set, without):
+        yield Sample(*key, **answer.fields)
 
 
 def raw_samples(path: str, problem_set: ProblemSet) -> Iterator[RawSample]:
@@ -58,17 +58,25 @@ def raw_samples(path: str, problem_set: ProblemSet) -> Iterator[RawSample]:
         yield RawSample(Sample(*key, **answer.fields), answer.record)
 
 
-def _numbered(path: str, problem_set: ProblemSet) -> Iterator[tuple[Answer, SampleKey]]:
+def _numbered(
+    path: str, problem_set: ProblemSet, without: Container[SampleKey] = ()
+) -> Iterator[tuple[Answer, SampleKey]]:
     source = Source(path, SampleFileError)
     chosen = {problem.id for problem in problem_set.problems}
     ids, indices = ProblemIds(problem_set), SampleIndices()
     seen = selected = 0
-    for answer in (read_folder if os.path.isdir(path) else read_file)(path, source, problem_set):
+    if os.path.isdir(path):
+        answers = read_folder(path, source, problem_set)
+    else:
+        answers = read_file(path, source, problem_set, partial(indices.skip, without) if without else None)
+    for answer in answers:
         seen += 1
         problem_id = ids.find(answer)
         if problem_id in chosen:
             selected += 1
-            yield answer, (problem_id, indices.next(problem_id, answer))
+            key = problem_id, indices.next(problem_id, answer)
+            if key not in without:
+                yield answer, key
     if seen == 0:
         raise source.bad("there is no sample in it; write one JSON object a line: 'task_id' and 'solution'")
     if selected == 0:

@@ -24,16 +24,18 @@ A sample names its problem by an id, whose spelling (`halo_forge.problems.ids`) 
 from __future__ import annotations
 
 import itertools
-from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections import defaultdict
+from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Any, NamedTuple
+
+import msgspec
 
 from halo_forge.errors import UserError, closest, json_type, quote
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.files import Item, Record, Source, as_record, open_file, read_items, reject_nan
 from halo_forge.problems.ids import Spellings
-from halo_forge.types import FinishReason, JSONObject, SampleForm, SampleKeys
+from halo_forge.types import FinishReason, JSONObject, SampleForm, SampleKey, SampleKeys
 
 
 class ListFormat(NamedTuple):
@@ -56,6 +58,10 @@ _FINISH_REASONS = {reason.value: reason for reason in FinishReason}
 _COUNT_KEYS = ("n_tokens", "prompt_tokens", "seed", "think_tokens")
 _OPTIONAL_KEYS = frozenset({"finish_reason", *_COUNT_KEYS})
 _PROBLEM_KEYS = frozenset({"test", "tests", "test_list", "expected_output", "cases", "base_input"})
+# Reads only the id of the commonest kind of line, and refuses every line that may be numbered in another way.
+_PLAIN_LINE: msgspec.json.Decoder[Any] = msgspec.json.Decoder(
+    msgspec.defstruct("PlainLine", [(ID_KEYS[0], str), *((key, None, None) for key in ("index", *LIST_FORMATS))])
+)
 
 
 @dataclass(slots=True)  # not frozen: there is one per sample, and frozen instances are slower to create
@@ -88,10 +94,12 @@ def text_answer(problem: str, text: str, form: SampleForm, source: Source, item:
     return Answer(problem, {"text": text, "form": form}, {"task_id": problem, form.value: text}, source, item)
 
 
-def read_file(path: str, source: Source, problem_set: ProblemSet) -> Iterator[Answer]:
-    """Yield the answers of a file in any supported format."""
+def read_file(
+    path: str, source: Source, problem_set: ProblemSet, skip: Callable[[bytes], bool] | None = None
+) -> Iterator[Answer]:
+    """Yield the answers of a file in any supported format. For `skip`, see `read_items`."""
     with open_file(path, source) as stream:
-        items = read_items(stream, source)
+        items = read_items(stream, source, skip)
         first = next(items, None)
         if first is None:
             return
@@ -238,9 +246,24 @@ class SampleIndices:
     """The index of each sample: the one that the file gives, which must be unique, or else a running count."""
 
     def __init__(self) -> None:
-        self._counts: Counter[str] = Counter()
+        self._counts: defaultdict[str, int] = defaultdict(int)
         self._given = SampleKeys()
         self._with_index: set[str] = set()
+
+    def skip(self, known: Container[SampleKey], line: bytes) -> bool:
+        """Count a line of JSONL if its id alone shows that it is one of the `known` samples. Returns whether it did.
+
+        This takes a quarter of the time of reading and checking the sample.
+        """
+        try:
+            problem_id = _PLAIN_LINE.decode(line).task_id
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+            return False
+        index = self._counts.get(problem_id)  # only ids that `next` has seen: chosen ones, in their exact spelling
+        if index is None or (problem_id, index) not in known:
+            return False
+        self._counts[problem_id] = index + 1
+        return True
 
     def next(self, problem_id: str, answer: Answer) -> int:
         """The index of the next sample of a problem."""
