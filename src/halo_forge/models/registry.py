@@ -7,7 +7,6 @@ installed.
 
 from __future__ import annotations
 
-import difflib
 import logging
 import os
 from collections.abc import Callable, Iterable, Mapping
@@ -17,7 +16,7 @@ from importlib.metadata import entry_points
 from importlib.util import find_spec
 from pathlib import Path
 
-from halo_forge.errors import EngineUnfit, ModelError, pip_install
+from halo_forge.errors import EngineUnfit, ModelError, did_you_mean, pip_install
 from halo_forge.models.base import Sampler, SamplingSettings, gc_paused, is_url, wait_briefly
 from halo_forge.models.built_in import MODELS, BuiltInModel
 from halo_forge.models.directories import is_hub_id, model_directory, models_in, short_name
@@ -285,9 +284,3 @@ def _unknown(model: str, path: Path) -> str:
         near += [str(p) for p in (*path.parent.glob("*.gguf"), *models_in(path.parent))]
     what = "there is no file" if path.suffix == ".gguf" else "unknown model"
     return f"{what} '{model[:_LONGEST_SHOWN]}'{did_you_mean(model, near)}; give {known}"
-
-
-def did_you_mean(word: str, known: Iterable[str]) -> str:
-    """The closest of `known`, as a part of an error message; empty if none is close."""
-    near = difflib.get_close_matches(word, list(known), n=1)
-    return f" (did you mean '{near[0]}'?)" if near else ""

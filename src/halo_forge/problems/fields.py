@@ -1,7 +1,6 @@
 """Validates JSON objects with pydantic models, and words the errors for users.
 
-Types are strict: a number is not accepted as a string, nor 1 as true. pydantic is slow to import, so this module is
-only imported when a file is read.
+Types are strict: a number is not accepted as a string, nor 1 as true.
 """
 
 from __future__ import annotations
@@ -9,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import json
 import keyword
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Annotated, TypeVar
@@ -132,3 +132,12 @@ def error_message(error: ValidationError) -> str:
     first, *rest = fault["loc"]
     field = str(first) + "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in rest)
     return f"{quote(field)} {words.format(**context)}"
+
+
+def defines_check(tests: str) -> bool:
+    """Whether a Python suite defines ``check(candidate)``.
+
+    If so, a judge has to call ``check`` with the function that `Problem.entry_point` names. Any other suite consists of
+    bare asserts, which run on their own.
+    """
+    return re.search(r"^def[ \t]+check[ \t]*\(", tests, re.MULTILINE) is not None

@@ -17,9 +17,8 @@ from importlib import metadata, resources
 
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems.base import Format, ProblemSet, build_set
-from halo_forge.problems.fields import Code, Identifier, Label, StrictRecord, checked
+from halo_forge.problems.fields import Code, Identifier, Label, StrictRecord, checked, defines_check
 from halo_forge.problems.files import Record, Source, read_records
-from halo_forge.problems.suites import defines_check
 from halo_forge.types import Language, Problem, SampleForm
 
 NAME = "humaneval"

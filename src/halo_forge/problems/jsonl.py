@@ -25,9 +25,8 @@ from pydantic import BaseModel, ConfigDict, Field
 from halo_forge.errors import closest, quote
 from halo_forge.languages import NAMES
 from halo_forge.problems.base import Format
-from halo_forge.problems.fields import Characters, Code, Identifier, Label, StrictRecord, Text, checked
+from halo_forge.problems.fields import Characters, Code, Identifier, Label, StrictRecord, Text, checked, defines_check
 from halo_forge.problems.files import Record, Source
-from halo_forge.problems.suites import defines_check
 from halo_forge.types import (
     Case,
     Comparison,

@@ -1,4 +1,4 @@
-"""Functions that inspect assertion suites without running them, and that write suites with our own comparisons.
+"""Writes assertion suites with halo-forge's own comparisons, and leaves tests of them out.
 
 `build_suite` keeps the helpers of a suite in a separate namespace. The function under test may have any name, even
 ``sum`` or ``check``, and must not replace a name that the helpers use.
@@ -6,18 +6,8 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from importlib import resources
-
-
-def defines_check(tests: str) -> bool:
-    """Whether a Python suite defines ``check(candidate)``.
-
-    If so, a judge has to call ``check`` with the function that `Problem.entry_point` names. Any other suite consists of
-    bare asserts, which run on their own.
-    """
-    return re.search(r"^def[ \t]+check[ \t]*\(", tests, re.MULTILINE) is not None
 
 
 def build_suite(helper: str, setup: Iterable[str], asserts: Iterable[str], *further: str) -> str:

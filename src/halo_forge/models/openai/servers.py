@@ -14,12 +14,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from halo_forge.errors import EngineError, ModelError
+from halo_forge.errors import EngineError, ModelError, did_you_mean
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.openai.address import API_KEY, Address
 from halo_forge.models.openai.http import RequestRejected, ServerClient, TransientError
 from halo_forge.models.openai.protocol import RequestFormat
-from halo_forge.models.registry import did_you_mean
 from halo_forge.types import JSONObject, PromptStyle
 
 _log = logging.getLogger(__name__)
