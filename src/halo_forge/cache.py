@@ -1,22 +1,26 @@
 """Directories in the user's cache, each named after a hash of its inputs and created on first use.
 
-A directory appears complete or not at all, even if several processes create it at once. Limits: nothing is ever
-deleted.
+A directory appears and disappears as a whole, even if several processes share the cache. What a killed process left
+half made is removed a day later. Complete directories are only removed by `evict`, which spares those that are locked.
 """
 
 from __future__ import annotations
 
+import fcntl
 import hashlib
+import math
 import os
 import shutil
 import tempfile
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
 from platformdirs import user_cache_path
 
-INCOMPLETE = "making-"  # prefix of a directory that is not complete yet
+_INCOMPLETE = "making-"  # prefix of a directory that is not complete yet
+_ABANDONED_AFTER_S = 24 * 3600.0
 
 
 def cache_path(kind: str, key: object, name: str = "") -> Path:
@@ -45,7 +49,8 @@ def cached_directory(
                 os.utime(path)
             return path
         path.parent.mkdir(parents=True, exist_ok=True)
-        staging = Path(tempfile.mkdtemp(prefix=INCOMPLETE, dir=path.parent))
+        _remove_abandoned(path.parent)
+        staging = Path(tempfile.mkdtemp(prefix=_INCOMPLETE, dir=path.parent))
     except OSError as error:
         raise on_error(path.parent, error) from error
     try:
@@ -57,6 +62,70 @@ def cached_directory(
     finally:
         shutil.rmtree(staging, ignore_errors=True)
     return path
+
+
+def evict(newest: Path, *, max_bytes: float = math.inf, max_count: float = math.inf, min_idle_s: float = 0.0) -> None:
+    """Remove the least recently used directories of one kind, until the rest is within both limits.
+
+    Args:
+        newest: a directory that is kept in any case. Its parent holds all of its kind.
+        min_idle_s: a directory that was used within this time is kept too.
+    """
+    _remove_abandoned(newest.parent)
+    stored: list[tuple[float, int, Path]] = []
+    for directory in newest.parent.glob("*"):
+        with suppress(OSError):  # other processes may remove directories at the same time
+            if not directory.name.startswith(_INCOMPLETE):
+                size = sum(file.stat().st_size for file in directory.rglob("*"))
+                stored.append((directory.stat().st_mtime, size, directory))
+    total, count = sum(size for _, size, _ in stored), len(stored)
+    for last_used, size, directory in sorted(stored):
+        if (total <= max_bytes and count <= max_count) or time.time() - last_used < min_idle_s:
+            break
+        if directory != newest and remove_directory(directory):
+            total, count = total - size, count - 1
+
+
+def _remove_abandoned(parent: Path) -> None:
+    for directory in parent.glob(f"{_INCOMPLETE}*"):
+        with suppress(OSError):
+            if time.time() - directory.stat().st_mtime > _ABANDONED_AFTER_S:
+                shutil.rmtree(directory)
+
+
+def remove_directory(directory: Path) -> bool:
+    """Remove a cached directory unless it is locked, and return whether it was removed."""
+    lock = lock_directory(directory, fcntl.LOCK_EX)
+    if lock is None:
+        return False
+    try:
+        renamed = directory.with_name(f"{_INCOMPLETE}{directory.name}-{os.getpid()}")
+        os.rename(directory, renamed)  # atomic, so that no process finds half of it
+        shutil.rmtree(renamed, ignore_errors=True)
+        return True
+    except OSError:
+        return False
+    finally:
+        os.close(lock)
+
+
+def lock_directory(directory: Path, operation: int = fcntl.LOCK_SH) -> int | None:
+    """A descriptor that protects a directory from removal until it is closed.
+
+    ``None`` if the directory is missing or its lock is taken.
+    """
+    try:
+        descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+    except OSError:
+        return None
+    try:
+        fcntl.flock(descriptor, operation | fcntl.LOCK_NB)
+        if os.path.samestat(os.fstat(descriptor), os.stat(directory)):
+            return descriptor
+    except OSError:  # the lock is taken, or the directory was removed after it was opened
+        pass
+    os.close(descriptor)
+    return None
 
 
 def file_sha256(path: Path) -> str:

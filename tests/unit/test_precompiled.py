@@ -15,11 +15,11 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.cache import cache_path
+from halo_forge.cache import cache_path, evict
 from halo_forge.errors import Cancelled
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.types import Execution
-from halo_forge.verifiers.caches import KIND, HeaderCache, evict
+from halo_forge.verifiers.caches import KIND, HeaderCache
 from halo_forge.verifiers.headers import (
     Headers,
     build_header,
@@ -237,10 +237,10 @@ class TestHeaderCache:
         size = sum(file.stat().st_size for file in places[0].iterdir())
         with headers.lease(names[0]) as held:
             os.utime(places[0], (1, 1))
-            evict(2 * size, places[3])
+            evict(places[3], max_bytes=2 * size)
             assert held == places[0]
             assert [place.exists() for place in places] == [True, False, False, True]
-        evict(size, places[3])
+        evict(places[3], max_bytes=size)
         assert [place.exists() for place in places] == [False, False, False, True]
 
     def test_what_was_left_half_made_is_swept_up(self) -> None:
@@ -250,7 +250,7 @@ class TestHeaderCache:
         new.mkdir()
         long_ago = time.time() - 3 * 24 * 3600
         os.utime(old, (long_ago, long_ago))
-        evict(1 << 30, place)
+        evict(place, max_bytes=1 << 30)
         assert (old.exists(), new.exists(), place.exists()) == (False, True, True)
 
     def test_another_process_keeps_what_it_uses(self) -> None:
@@ -265,11 +265,11 @@ class TestHeaderCache:
             assert holder.stdin is not None
             holder.stdout.readline()
             newest = _made(self._headers(), b"#include <b>\n")
-            evict(0, newest)
+            evict(newest, max_bytes=0)
             assert place.exists()
             assert _look(self._headers()) == place  # two may use it
             holder.stdin.close()
-        evict(0, newest)
+        evict(newest, max_bytes=0)
         assert not place.exists()
 
     def test_two_processes_make_the_same_one(self) -> None:

@@ -1,10 +1,8 @@
 """Caches of files that speed up compiling: precompiled headers, and what a toolchain needs for every program.
 
-Precompiled headers are built on demand and limited in size. Several processes may share the cache. A process that uses
-a header holds a shared lock on its directory. Removing a header takes an exclusive lock, so a header in use is kept.
-The thread that first needs a missing header builds it and waits for it, because the processors are busy judging anyway.
-Threads that need the same header during that time compile without it. Headers left unfinished by a killed process are
-removed later.
+Precompiled headers are built on demand and limited in size; one that is in use is locked (`halo_forge.cache`). The
+thread that first needs a missing header builds it and waits for it, because the processors are busy judging anyway.
+Threads that need the same header during that time compile without it.
 
 The files of a toolchain are built in the sandbox from halo-forge's own command and source before any sample is read,
 and samples can only read them. Their name in the cache depends on the tool, version, command and source, so an updated
@@ -13,15 +11,12 @@ toolchain gets new files. If they can't be built or stored, compiles take longer
 
 from __future__ import annotations
 
-import fcntl
 import io
 import logging
 import os
 import re
-import shutil
 import tarfile
 import threading
-import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -29,7 +24,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from halo_forge.cache import INCOMPLETE, cache_path, cached_directory
+from halo_forge.cache import cache_path, cached_directory, evict, lock_directory, remove_directory
 from halo_forge.errors import JudgeError, last_line
 from halo_forge.sandbox.base import Command
 from halo_forge.sandbox.environment import speedups_enabled
@@ -41,7 +36,6 @@ from halo_forge.verifiers.toolchain import NO_DIRECTORY, Toolchain
 
 KIND = "headers"  # the directory's name in the cache
 _MAX_BYTES = 2 * 1024**3  # for all headers together; one with <bits/stdc++.h> takes 100 MB
-_ABANDONED_AFTER_S = 24 * 3600.0
 _FORMAT = 1  # version of the layout of a header's directory; raise it when the layout changes
 _log = logging.getLogger(__name__)
 
@@ -107,7 +101,7 @@ class HeaderCache:
         if lock is None and self._is_worth_building(includes):
             try:
                 cached_directory(KIND, key, partial(self.build, includes), cache_error, self.name)
-                evict(_MAX_BYTES, directory)
+                evict(directory, max_bytes=_MAX_BYTES)
             except (JudgeError, OSError) as error:  # only speed is lost
                 _log.debug("%s does without %r: %s", self.name, includes, error)
             lock = self._lock_if_up_to_date(directory)
@@ -119,13 +113,13 @@ class HeaderCache:
 
     def _lock_if_up_to_date(self, directory: Path) -> int | None:
         """A file descriptor whose lock protects a header from removal; ``None`` if there is no valid header."""
-        lock = _lock(directory, fcntl.LOCK_SH)
+        lock = lock_directory(directory)
         if lock is None:
             return None
         if directory not in self._up_to_date:
             if not is_up_to_date(directory):
                 os.close(lock)
-                _remove(directory)
+                remove_directory(directory)
                 return None
             self._up_to_date.add(directory)
         with suppress(OSError):  # the cache may belong to a different user
@@ -141,60 +135,6 @@ class HeaderCache:
                 return False
             self._tried.add(includes)
             return True
-
-
-def evict(max_bytes: int, newest: Path) -> None:
-    """Remove the least recently used headers until the rest takes no more than `max_bytes`.
-
-    Args:
-        newest: a directory that is kept in any case. Its parent holds all of them.
-    """
-    stored: list[tuple[float, int, Path]] = []
-    for directory in newest.parent.iterdir():
-        with suppress(OSError):  # other processes may remove headers at the same time
-            changed = directory.stat().st_mtime
-            if not directory.name.startswith(INCOMPLETE):
-                stored.append((changed, sum(file.stat().st_size for file in directory.iterdir()), directory))
-            elif time.time() - changed > _ABANDONED_AFTER_S:
-                shutil.rmtree(directory, ignore_errors=True)
-    total = sum(size for _, size, _ in stored)
-    for _, size, directory in sorted(stored):
-        if total <= max_bytes:
-            break
-        if directory != newest and _remove(directory):
-            total -= size
-
-
-def _remove(directory: Path) -> bool:
-    """Remove a header unless it is in use, and return whether it was removed."""
-    lock = _lock(directory, fcntl.LOCK_EX)
-    if lock is None:
-        return False
-    try:
-        renamed = directory.with_name(f"{INCOMPLETE}{directory.name}-{os.getpid()}")
-        os.rename(directory, renamed)  # atomic, so that no process finds half a header
-        shutil.rmtree(renamed, ignore_errors=True)
-        return True
-    except OSError:
-        return False
-    finally:
-        os.close(lock)
-
-
-def _lock(directory: Path, operation: int) -> int | None:
-    """A locked descriptor of a directory; ``None`` if the directory is missing or its lock is taken."""
-    try:
-        descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
-    except OSError:
-        return None
-    try:
-        fcntl.flock(descriptor, operation | fcntl.LOCK_NB)
-        if os.path.samestat(os.fstat(descriptor), os.stat(directory)):
-            return descriptor
-    except OSError:  # the lock is taken, or the directory was removed after it was opened
-        pass
-    os.close(descriptor)
-    return None
 
 
 def cached_files(name: str, identity: str, command: Command, run: Callable[[Command], Execution]) -> Path:

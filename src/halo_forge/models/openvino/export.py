@@ -17,11 +17,8 @@ import errno
 import hashlib
 import json
 import logging
-import shutil
-import time
 import warnings
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import asdict, dataclass
 from functools import partial
 from pathlib import Path
@@ -33,7 +30,7 @@ import transformers
 from transformers.masking_utils import ALL_MASK_ATTENTION_FUNCTIONS
 from transformers.modeling_utils import ALL_ATTENTION_FUNCTIONS
 
-from halo_forge.cache import INCOMPLETE, cached_directory
+from halo_forge.cache import cached_directory, evict
 from halo_forge.errors import EngineUnfit, first_line
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint
 from halo_forge.models.transformers.load import can_be_floats, float32_bytes, free_memory, load, quantization_of
@@ -105,19 +102,12 @@ def _export(weights: Checkpoint, logits: Logits, work: Path) -> None:
             f"engine openvino is wrong for {weights.top}: its log-probabilities are up to {apart:.2g} from torch's "
             f"({layers} layers)"
         )
-    _remove_old(work.parent)
+    _remove_old(work)
 
 
-def _remove_old(cache: Path) -> None:
+def _remove_old(newest: Path) -> None:
     """Remove the least recently used graphs. Training makes a new model, and so a new graph, in each cycle."""
-    used: list[tuple[float, Path]] = []
-    for place in cache.iterdir():
-        with suppress(OSError):  # another process may remove them at the same time
-            if not place.name.startswith(INCOMPLETE):
-                used.append((place.stat().st_mtime, place))
-    for last_used, place in sorted(used, reverse=True)[_KEPT:]:
-        if last_used < time.time() - _IN_USE_S:
-            shutil.rmtree(place, ignore_errors=True)
+    evict(newest, max_count=_KEPT, min_idle_s=_IN_USE_S)
 
 
 class _Alone(torch.nn.Module):  # type: ignore[misc]  # torch has no types here
