@@ -9,7 +9,29 @@ Most modules of this package read one data set or format, and `halo_forge.proble
 Nothing here judges code or runs code from a data set.
 """
 
+from __future__ import annotations
+
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.registry import load_problems, problem_set_names
 
 __all__ = ["ProblemSet", "load_problems", "problem_set_names"]
+
+
+def load_problems(name_or_path: str, limit: int | None = None) -> ProblemSet:
+    """The problems of a built-in set, a plug-in's set or a file, in order; with `limit`, only the first `limit`.
+
+    The whole file is checked, whatever the limit.
+
+    Raises:
+        ProblemFileError: the set or file does not exist, or has an error. The message is one line,
+            ``FILE:LINE: what is wrong; what to do``.
+    """
+    from halo_forge.problems.registry import load  # pydantic is slow to import, and --help does not need it
+
+    return load(name_or_path, limit)
+
+
+def problem_set_names() -> list[str]:
+    """The names of the built-in sets, followed by those of plug-ins."""
+    from halo_forge.problems.registry import names
+
+    return names()

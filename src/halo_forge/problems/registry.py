@@ -114,20 +114,13 @@ FORMATS: dict[str, Format] = {
 }
 
 
-def problem_set_names() -> list[str]:
+def names() -> list[str]:
     """The names of all built-in sets, followed by those of plug-ins."""
     return list(dict.fromkeys([*BUILT_IN, *sorted(metadata.entry_points(group=_PLUGIN_SETS).names)]))
 
 
-def load_problems(name_or_path: str, limit: int | None = None) -> ProblemSet:
-    """The problems of a built-in set, a plug-in's set or a file, in order; with `limit`, only the first `limit`.
-
-    The whole file is checked, whatever the limit.
-
-    Raises:
-        ProblemFileError: the set or file does not exist, or has an error. The message is one line,
-            ``FILE:LINE: what is wrong; what to do``.
-    """
+def load(name_or_path: str, limit: int | None = None) -> ProblemSet:
+    """The problems of a built-in set, a plug-in's set or a file; see `halo_forge.problems.load_problems`."""
     if name_or_path in BUILT_IN:
         return BUILT_IN[name_or_path]().limited(limit)
     name, colon, number = name_or_path.partition(":")
@@ -157,7 +150,7 @@ def _load_from_hub(name: str) -> ProblemSet | None:
 
 def _read_file(path: str) -> ProblemSet:
     source = Source(path, ProblemFileError)
-    known = [*problem_set_names(), *(name for name in BENCHMARKS if ":" not in name)]
+    known = [*names(), *(name for name in BENCHMARKS if ":" not in name)]
     with open_file(path, source, known) as stream:
         return _build(stem(path), path, read_records(stream, source), source)
 
