@@ -1,6 +1,7 @@
 """Runs the phases of RAFT as processes: sampling and judging with ``benchmark run``, and training.
 
-Training data is therefore generated and judged in exactly the same way as reported results.
+Training data is therefore generated and judged in exactly the same way as reported results. A phase gets its options as
+a command line, because ``plan.json`` and ``summary.json`` store them in that form, and a user can repeat it by hand.
 """
 
 from __future__ import annotations
