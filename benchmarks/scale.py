@@ -16,6 +16,7 @@ import argparse
 import json
 import os
 import platform
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -32,6 +33,7 @@ from halo_forge.metrics import g_pass_at_k, mean_of, mean_pass_at_k, mean_rate, 
 METRICS_SAMPLES = 1_000_000
 MOST_MB, MOST_RESUME_S, MOST_METRICS_S = 300, 2.0, 2.0
 LEFT = 1_000  # samples that the stopped run has not judged
+RESUMES = 5  # one alone varies by a third on a shared machine
 LOOK_S = 0.005
 ANSWER = """Here is a function that does it:
 
@@ -199,20 +201,25 @@ def main() -> None:
             ("alike", "auto", f"{options.problems} distinct, the real sandbox"),
         ):
             whole = place.score(name, verifier)
-            place.stop_before_the_end(name)
-            rest = place.score(name, verifier)
-            rows.append((words, whole, rest))
+            resumed = []
+            for _ in range(RESUMES):
+                place.stop_before_the_end(name)
+                resumed.append(place.score(name, verifier))
+            rows.append((words, whole, resumed))
     print(f"\n## {total} samples\n\n{date.today()} · {default_workers()} processors · Linux {platform.release()} · "
           f"Python {platform.python_version()} · halo-forge {__version__} · load average when it began {load:.1f}\n\n"
           f"`python benchmarks/scale.py --problems {options.problems} --samples {options.samples}`. Memory is the "
           f"largest resident size of the command's own process; the goal is {MOST_MB} MB. Going on is from the start "
           f"of the command, with {total - LEFT} samples judged, to the first new verdict; the goal is "
-          f"{MOST_RESUME_S:g} s.\n")  # fmt: skip
-    print("| programs | whole run, s | samples/s | peak memory, MB | going on, s (processor, s) | peak memory, MB |")
-    print("|---|---|---|---|---|---|")
-    for words, whole, rest in rows:
+          f"{MOST_RESUME_S:g} s. It is the median (least to most) of {RESUMES} times.\n")  # fmt: skip
+    print("| programs | whole run, s | samples/s | peak memory, MB | going on, s | processor, s | peak memory, MB |")
+    print("|---|---|---|---|---|---|---|")
+    for words, whole, resumed in rows:
+        waits = [one.first_s for one in resumed]
         print(f"| {words} | {whole.seconds:.0f} | {total / whole.seconds:.0f} | {whole.peak_mb:.0f} "
-              f"| {rest.first_s:.2f} ({rest.first_cpu_s:.2f}) | {rest.peak_mb:.0f} |")  # fmt: skip
+              f"| {statistics.median(waits):.2f} ({min(waits):.2f} to {max(waits):.2f}) "
+              f"| {statistics.median(one.first_cpu_s for one in resumed):.2f} "
+              f"| {max(one.peak_mb for one in resumed):.0f} |")  # fmt: skip
     seconds = {problems: metrics_s(problems) for problems in (1_000, 100_000, 1_000_000)}
     listed = ", ".join(f"{taken:.2f} s of {problems} problems" for problems, taken in seconds.items())
     print(f"\nMetrics (pass@k, pass^k and G-Pass@k for k = 1, 10, 100, and a rate, with their intervals) of "
