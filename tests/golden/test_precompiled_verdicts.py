@@ -6,11 +6,14 @@ import pytest
 from test_program_verdicts import CASES as PROGRAMS
 from test_verdicts import CASES, telling
 
+from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import Language, Limits
 from halo_forge.verifiers.extract import extract_program, full_source
 from halo_forge.verifiers.headers import leading_includes
 from judging import Judges, JudgingCase
 from precompiled import built_header
+
+pytestmark = pytest.mark.skipif(not speedups_enabled(), reason="precompiled headers are switched off")
 
 C_FAMILY = [case for case in (*CASES, *PROGRAMS) if case.problem.language in (Language.C, Language.CPP)]
 
