@@ -310,8 +310,8 @@ class SampleKeys(MutableSet[SampleKey]):
             self.add(key)
 
     def __contains__(self, key: Any) -> bool:
-        index: int = key[1]
-        return self._bits.get((key[0], index // _BLOCK), 0) >> index % _BLOCK & 1 == 1
+        block, bit = divmod(key[1], _BLOCK)
+        return bool(self._bits.get((key[0], block), 0) >> bit & 1)
 
     def __iter__(self) -> Iterator[SampleKey]:
         for (problem_id, block), bits in self._bits.items():
