@@ -24,8 +24,8 @@ from machine import measured_on
 
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.jsonl import to_stored
+from halo_forge.results.summary import summarize
 from halo_forge.store import RunStore, Times
-from halo_forge.summary import summarize
 from halo_forge.types import FinishReason, Outcome, Problem, Sample, SampleForm, Verdict
 
 WRITE_GOAL_S, OPEN_GOAL_S = 5.0, 2.0

@@ -34,7 +34,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import load_problems
 from halo_forge.protocols import PROTOCOLS
-from halo_forge.protocols.base import Protocol
+from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.sandbox.bubblewrap import find_bwrap
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.types import Problem, PromptStyle, Sample, SampleForm
@@ -63,7 +63,9 @@ def shapes(problem: Problem) -> list[str]:
     ]
 
 
-def ours(protocol: Protocol, problems: list[Problem], answers: dict[str, str], tokenizer: str, *, chat: bool) -> Found:
+def ours(
+    protocol: HarnessProtocol, problems: list[Problem], answers: dict[str, str], tokenizer: str, *, chat: bool
+) -> Found:
     """What halo-forge does."""
     style = PromptStyle.CHAT if chat else PromptStyle.COMPLETION
     settings = SamplingSettings(prompt_style=style, protocol=protocol)

@@ -16,7 +16,7 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, computed_fie
 from pydantic_core import PydanticCustomError
 
 from halo_forge.problems.fields import Label
-from halo_forge.types import Estimate, JSONObject
+from halo_forge.types import Caveat, Estimate, JSONObject
 
 _MAX = 10**15  # a larger number is a mistake and would break the arithmetic
 _MAX_PROBLEMS = 10_000_000
@@ -233,8 +233,10 @@ class Result(_Part):
     common_failure: CommonFailure | None = None
     missing_modules: dict[str, Count] = {}
     """number of Python samples that failed because a module is not installed, by its name"""
+    caveats: tuple[Caveat, ...] = ()
+    """reasons why the score may not be the model's skill; empty for a clean run"""
     warnings: tuple[str, ...] = ()
-    """reasons to doubt the numbers, found in the problems before judging began"""
+    """each caveat as a sentence"""
     judged_by: str | None = None
     """tests, compile (no problem has tests), or mixed"""
     problems: dict[Label, ProblemCount] | None = None

@@ -144,7 +144,7 @@ class SamplingOverrides:
 
 
 @dataclass(frozen=True, slots=True)
-class Comparison:
+class OutputComparison:
     """How a problem's output is compared with the expected output.
 
     Attributes:
@@ -156,6 +156,9 @@ class Comparison:
     match: Match = Match.LINES
     tolerance: float = 0.0
     case_sensitive: bool = True
+
+
+Comparison = OutputComparison  # its former name, which plug-ins may import
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,7 +217,7 @@ class Problem:
     category: str | None = None
     difficulty: str | None = None
     cases: tuple[Case, ...] = ()
-    comparison: Comparison = Comparison()
+    comparison: OutputComparison = OutputComparison()
     tests: str | None = None
     framework: Framework = Framework.ASSERTS
     entry_point: str | None = None
@@ -244,23 +247,37 @@ class Problem:
     def hash(self) -> str:
         """SHA-256 (first 16 hex digits) of everything that affects a verdict or a generation.
 
+        Seeds are derived from it and runs are resumed by it, so the hash of a problem must never change. That is why
+        every field is named here, and why a new one may enter only when it is set.
+
         Category, concept, difficulty and the reference solution are left out, because they do not affect any verdict.
-        So are the fault, because it contains the file's name, and the texts, because the prompt repeats them. Fields
-        with their default value are left out too, so that existing hashes stay the same when a new field is added.
+        So are the fault, because it contains the file's name, and the texts, because the prompt repeats them.
         """
-        ignored = ("category", "concept", "difficulty", "fault", "solution", "solution_form", "texts")
-        decisive = [f for f in fields(self) if f.name not in ignored]
-        content = {f.name: value for f in decisive if (value := getattr(self, f.name)) != f.default}
-        text = json.dumps(content, sort_keys=True, ensure_ascii=True, default=_content)
-        return hashlib.sha256(text.encode()).hexdigest()[:16]
+        comparison = _pick(self.comparison, "match", "tolerance")
+        if not self.comparison.case_sensitive:
+            comparison["case_sensitive"] = False
+        sampling = _pick(self.sampling, "temperature", "top_p", "max_tokens", "system_prompt")
+        content = {
+            **_pick(self, "id", "prompt", "language"),
+            "limits": _pick(self.limits, "cpu_s", "memory_mb"),
+            **_unless([], cases=[_pick(case, "stdin", "expected_output") for case in self.cases]),
+            **_unless({"match": Match.LINES, "tolerance": 0}, comparison=comparison),
+            **_unless(dict.fromkeys(sampling), sampling=sampling),
+            **_unless(None, custom=self.custom and _pick(self.custom, "command", "files")),
+            **_unless(None, tests=self.tests, entry_point=self.entry_point, preamble=self.preamble),
+            **_unless(Framework.ASSERTS, framework=self.framework),
+            **_unless(False, prompt_is_code=self.prompt_is_code, limit_per_test=self.limit_per_test),
+            **_unless((), stop=self.stop),
+        }
+        return hashlib.sha256(json.dumps(content, sort_keys=True, ensure_ascii=True).encode()).hexdigest()[:16]
 
 
-def _content(value: Any) -> dict[str, Any]:
-    """A nested value's part of the hash: all its fields, except a default `case_sensitive`, which was added later."""
-    content = {f.name: getattr(value, f.name) for f in fields(value)}
-    if isinstance(value, Comparison) and value.case_sensitive:
-        del content["case_sensitive"]
-    return content
+def _pick(value: object, *names: str) -> JSONObject:
+    return {name: getattr(value, name) for name in names}
+
+
+def _unless(default: object, **values: object) -> JSONObject:
+    return {name: value for name, value in values.items() if value != default}
 
 
 @dataclass(frozen=True, slots=True)
@@ -450,6 +467,28 @@ class Estimate:
     def bounds(self) -> tuple[float, float] | None:
         """The interval, if there is one."""
         return None if self.low is None or self.high is None else (self.low, self.high)
+
+
+@dataclass(frozen=True, slots=True)
+class Caveat:
+    """A reason why a score may not be the model's skill. It is shown wherever the score is.
+
+    Attributes:
+        kind: a name for programs, such as ``prompt_too_long``; docs/results.md lists them.
+        what: what was found, as a sentence without a full stop.
+        advice: what to do about it, likewise; empty if nothing can be done.
+        problems: how many problems it concerns; ``None`` if that is not known.
+        samples: how many samples it concerns; ``None`` if that is not known.
+    """
+
+    kind: str
+    what: str
+    advice: str = ""
+    problems: int | None = None
+    samples: int | None = None
+
+    def __str__(self) -> str:
+        return f"{self.what}; {self.advice}." if self.advice else f"{self.what}."
 
 
 @dataclass(frozen=True, slots=True)

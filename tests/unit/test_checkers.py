@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from halo_forge.types import Comparison, Match
+from halo_forge.types import Match, OutputComparison
 from halo_forge.verifiers.checkers import difference
 
-LINES = Comparison()
+LINES = OutputComparison()
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,7 @@ def test_equal_length_of_very_much_text() -> None:
     ],
 )
 def test_other_ways(match: Match, expected: str, actual: bytes, words: str | None) -> None:
-    assert difference(expected, actual, Comparison(match)) == words
+    assert difference(expected, actual, OutputComparison(match)) == words
 
 
 @pytest.mark.parametrize(
@@ -108,7 +108,7 @@ def test_other_ways(match: Match, expected: str, actual: bytes, words: str | Non
     ],
 )
 def test_numbers(expected: str, actual: bytes, tolerance: float, *, same: bool) -> None:
-    assert (difference(expected, actual, Comparison(Match.NUMERIC, tolerance)) is None) is same
+    assert (difference(expected, actual, OutputComparison(Match.NUMERIC, tolerance)) is None) is same
 
 
 @pytest.mark.parametrize(
@@ -133,7 +133,7 @@ def test_numbers(expected: str, actual: bytes, tolerance: float, *, same: bool) 
     ],
 )
 def test_numbers_inside_words(expected: str, actual: bytes) -> None:
-    assert difference(expected, actual, Comparison(Match.NUMERIC, 1e-6)) is None
+    assert difference(expected, actual, OutputComparison(Match.NUMERIC, 1e-6)) is None
 
 
 @pytest.mark.parametrize(
@@ -173,7 +173,9 @@ def test_numbers_inside_words(expected: str, actual: bytes) -> None:
     ],
 )
 def test_what_only_looks_like_a_number_is_text(expected: str, actual: bytes) -> None:
-    assert difference(expected, actual, Comparison(Match.NUMERIC, 0.1 if "." not in expected else 1e-6)) is not None
+    assert (
+        difference(expected, actual, OutputComparison(Match.NUMERIC, 0.1 if "." not in expected else 1e-6)) is not None
+    )
 
 
 @pytest.mark.parametrize(
@@ -187,10 +189,10 @@ def test_what_only_looks_like_a_number_is_text(expected: str, actual: bytes) -> 
 def test_each_spelling_of_a_number_that_is_none(spellings: tuple[str, ...]) -> None:
     for one in spellings:
         for other in spellings:
-            assert difference(one, other.encode(), Comparison(Match.NUMERIC, 0.0)) is None
+            assert difference(one, other.encode(), OutputComparison(Match.NUMERIC, 0.0)) is None
         for wrong in {"nan", "inf", "-inf", "0", "1e999", "-1e999"} - set(spellings):
-            assert difference(one, wrong.encode(), Comparison(Match.NUMERIC, 0.5)) is not None
-            assert difference(wrong, one.encode(), Comparison(Match.NUMERIC, 0.5)) is not None
+            assert difference(one, wrong.encode(), OutputComparison(Match.NUMERIC, 0.5)) is not None
+            assert difference(wrong, one.encode(), OutputComparison(Match.NUMERIC, 0.5)) is not None
 
 
 @pytest.mark.parametrize(
@@ -207,9 +209,9 @@ def test_each_spelling_of_a_number_that_is_none(spellings: tuple[str, ...]) -> N
     ],
 )
 def test_letter_case_counts_unless_it_is_said_not_to(match: Match, expected: str, actual: bytes) -> None:
-    assert difference(expected, actual, Comparison(match, case_sensitive=False)) is None
-    assert difference(expected, actual, Comparison(match)) is not None
-    assert difference(expected, actual + b"x", Comparison(match, case_sensitive=False)) is not None
+    assert difference(expected, actual, OutputComparison(match, case_sensitive=False)) is None
+    assert difference(expected, actual, OutputComparison(match)) is not None
+    assert difference(expected, actual + b"x", OutputComparison(match, case_sensitive=False)) is not None
 
 
 @pytest.mark.parametrize(
@@ -234,4 +236,4 @@ def test_letter_case_counts_unless_it_is_said_not_to(match: Match, expected: str
     ],
 )
 def test_as_livecodebench_compares(expected: str, actual: bytes, same: bool) -> None:
-    assert (difference(expected, actual, Comparison(Match.DECIMALS)) is None) is same
+    assert (difference(expected, actual, OutputComparison(Match.DECIMALS)) is None) is same

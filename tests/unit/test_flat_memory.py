@@ -26,7 +26,7 @@ from halo_forge.cli.progress import Counts
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.samples import read_samples
 from halo_forge.store import GeneratedSample, RunStore, Times
-from halo_forge.summary import summarize
+from halo_forge.results.summary import summarize
 from halo_forge.types import Language, Outcome, Problem, Verdict
 from halo_forge.verifiers.extract import program_digest
 

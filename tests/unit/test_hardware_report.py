@@ -16,8 +16,8 @@ from halo_forge.hardware.session import DeviceKind, Reading, Session
 from halo_forge.problems.base import ProblemSet
 from halo_forge.report.terminal import render
 from halo_forge.result import Result
+from halo_forge.results.summary import summarize
 from halo_forge.store import JudgedSample, Times
-from halo_forge.summary import summarize
 from halo_forge.types import JSONObject, Language, Outcome, Problem, Sample, Verdict
 from measuring import BEGAN, Recording, listed, quiet_host
 

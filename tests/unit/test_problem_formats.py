@@ -17,7 +17,7 @@ import pytest
 
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import livecodebench, load_problems
-from halo_forge.types import Case, Comparison, Language, Match, Problem, SampleForm, TestStyle
+from halo_forge.types import Case, Language, Match, OutputComparison, Problem, SampleForm, TestStyle
 
 FORMATS = Path(__file__).parents[1] / "golden" / "formats"
 MBPP: dict[str, Any] = {
@@ -226,7 +226,7 @@ class TestLiveCodeBench:
     def test_a_program_gets_public_and_private_inputs(self) -> None:
         problem = by_id("livecodebench.jsonl")["abc901_a"]
         assert problem.cases == (Case("3\n1 2 3\n", "6.0\n"), Case("1\n5\n", "5"), Case("2\n-1 1\n", "0"))
-        assert problem.comparison == Comparison(Match.DECIMALS)
+        assert problem.comparison == OutputComparison(Match.DECIMALS)
         assert (problem.category, problem.difficulty) == ("easy", "easy")
         assert problem.prompt.startswith("Given N and N numbers, print their sum.\n\nRead the input from standard")
 

@@ -15,11 +15,11 @@ from halo_forge.problems import files as problem_files
 from halo_forge.problems import load_problems
 from halo_forge.types import (
     Case,
-    Comparison,
     CustomTest,
     Language,
     LimitOverrides,
     Match,
+    OutputComparison,
     Problem,
     SampleForm,
     SamplingOverrides,
@@ -84,17 +84,17 @@ class TestOneProblem:
         assert load_one(tmp_path, command="true").custom == CustomTest("true")
 
     def test_how_output_is_compared(self, tmp_path: Path) -> None:
-        def compared(**keys: Any) -> Comparison:
+        def compared(**keys: Any) -> OutputComparison:
             return load_one(tmp_path, expected_output="1", **keys).comparison
 
-        assert compared() == Comparison(Match.LINES)
-        assert compared(comparison="exact") == Comparison(Match.EXACT)
-        assert compared(comparison="numeric") == Comparison(Match.NUMERIC, 1e-6)
-        assert compared(comparison="numeric", tolerance=0) == Comparison(Match.NUMERIC, 0.0)
-        assert compared(comparison="decimals") == Comparison(Match.DECIMALS)
-        assert compared(case_sensitive=True) == Comparison()
-        assert compared(case_sensitive=False) == Comparison(case_sensitive=False)
-        assert compared(comparison="numeric", case_sensitive=False) == Comparison(Match.NUMERIC, 1e-6, False)
+        assert compared() == OutputComparison(Match.LINES)
+        assert compared(comparison="exact") == OutputComparison(Match.EXACT)
+        assert compared(comparison="numeric") == OutputComparison(Match.NUMERIC, 1e-6)
+        assert compared(comparison="numeric", tolerance=0) == OutputComparison(Match.NUMERIC, 0.0)
+        assert compared(comparison="decimals") == OutputComparison(Match.DECIMALS)
+        assert compared(case_sensitive=True) == OutputComparison()
+        assert compared(case_sensitive=False) == OutputComparison(case_sensitive=False)
+        assert compared(comparison="numeric", case_sensitive=False) == OutputComparison(Match.NUMERIC, 1e-6, False)
 
     @pytest.mark.parametrize(
         ("alias", "language"),

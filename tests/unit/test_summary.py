@@ -15,8 +15,8 @@ from halo_forge.optional_metrics import Metric
 from halo_forge.problems.base import ProblemSet
 from halo_forge.report.terminal import render
 from halo_forge.result import Result
+from halo_forge.results.summary import summarize
 from halo_forge.store import JudgedSample, Times
-from halo_forge.summary import summarize
 from halo_forge.types import Case, FinishReason, JSONObject, Language, Outcome, Prices, Problem, Sample, Verdict
 
 A, W, C, J = Outcome.ACCEPTED, Outcome.WRONG_ANSWER, Outcome.COMPILE_ERROR, Outcome.JUDGE_ERROR

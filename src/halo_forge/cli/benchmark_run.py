@@ -16,9 +16,9 @@ from halo_forge.models.base import SamplingSettings, omitted_settings, runs_on_t
 from halo_forge.models.registry import find_model
 from halo_forge.problems import ProblemSet
 from halo_forge.protocols import find_protocol
-from halo_forge.protocols.base import Protocol
+from halo_forge.protocols.base import HarnessProtocol
+from halo_forge.results.summary import summarize
 from halo_forge.store import RunFiles, RunStore, Scope
-from halo_forge.summary import summarize
 from halo_forge.types import PromptStyle, SamplingOverrides
 
 
@@ -123,7 +123,7 @@ def run_benchmark(options: RunOptions) -> int:
             return status
 
 
-def _sampling(options: RunOptions, protocol: Protocol | None) -> SamplingSettings:
+def _sampling(options: RunOptions, protocol: HarnessProtocol | None) -> SamplingSettings:
     """The settings that the user chose, then those of the protocol, then halo-forge's own."""
     default = SamplingSettings() if protocol is None else protocol
     is_auto = options.prompt_style is PromptStyle.AUTO

@@ -18,9 +18,9 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.files import stem
 from halo_forge.problems.samples import raw_samples, read_samples
 from halo_forge.protocols import find_protocol
+from halo_forge.results.summary import summarize
 from halo_forge.store import GeneratedSample, RunFiles, RunStore, Scope, Times
 from halo_forge.store.identity import read_identity
-from halo_forge.summary import summarize
 from halo_forge.types import JSONObject
 
 

@@ -27,7 +27,7 @@ from halo_forge.hardware.sampler import find_devices, measure
 from halo_forge.hardware.session import Session, decode_session, encode_session
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.jsonl import to_stored
-from halo_forge.protocols.base import Protocol
+from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.report.terminal import next_steps, render
 from halo_forge.result import Result
 from halo_forge.sandbox.registry import FairSandbox, open_sandbox
@@ -58,7 +58,7 @@ class Judging:
     tools: dict[str, str]
     workers: int  # samples that are judged at the same time
     cluster: ClusterVerifier | None = None  # `verifier`, if other machines judge
-    protocol: Protocol | None = None  # another harness's rules for finding the program in an answer
+    protocol: HarnessProtocol | None = None  # another harness's rules for finding the program in an answer
 
     def identity(self) -> JSONObject:
         """The part of a run's identity that decides verdicts."""
@@ -99,7 +99,7 @@ class Judging:
 @contextlib.contextmanager
 def open_judging(
     problems: ProblemSet, options: RunOptions | ScoreOptions | CheckOptions | RaftOptions, cancel: threading.Event,
-    protocol: Protocol | None = None,
+    protocol: HarnessProtocol | None = None,
 ) -> Iterator[Judging]:  # fmt: skip
     """Open a sandbox and a verifier, and check that both work on this machine."""
     default_limits = problems.limits if protocol is None else protocol.limits

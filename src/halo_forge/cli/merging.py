@@ -20,10 +20,10 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.files import stem
 from halo_forge.result import Result
+from halo_forge.results.summary import summarize
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.identity import differences, different_run, read_identity, summarized
 from halo_forge.store.lines import decode_line, read_lines, read_samples_file
-from halo_forge.summary import summarize
 from halo_forge.types import JSONObject, Prices
 
 _GO_ON = "run the command of that shard again, and merge again"

@@ -17,7 +17,7 @@ from dataclasses import asdict, dataclass, replace
 from itertools import islice
 from typing import Protocol
 
-from halo_forge.protocols.base import Protocol as HarnessProtocol
+from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.types import JSONObject, Problem, PromptStyle, Sample
 
 SEED_SPACE = 2**31  # within the range of seeds that every engine accepts

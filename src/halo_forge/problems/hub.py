@@ -21,7 +21,7 @@ from typing import Any
 
 from halo_forge.cache import cached_directory
 from halo_forge.errors import ProblemFileError, UserError
-from halo_forge.hub import hub_errors
+from halo_forge.hub_errors import hub_errors
 from halo_forge.problems.base import Format
 from halo_forge.problems.files import Record, Source, open_file, read_records, stem
 from halo_forge.types import JSONObject

@@ -29,13 +29,13 @@ from halo_forge.problems.fields import Characters, Code, Identifier, Label, Stri
 from halo_forge.problems.files import Record, Source
 from halo_forge.types import (
     Case,
-    Comparison,
     CustomTest,
     Framework,
     JSONObject,
     Language,
     LimitOverrides,
     Match,
+    OutputComparison,
     Problem,
     SamplingOverrides,
 )
@@ -174,14 +174,16 @@ def _is_plain_name(name: str) -> bool:
     return name.isprintable() and name not in ("", ".", "..") and PurePosixPath(name).name == name
 
 
-def _comparison(fields: ProblemRecord, record: Record, source: Source) -> Comparison:
+def _comparison(fields: ProblemRecord, record: Record, source: Source) -> OutputComparison:
     match = _member(Match, "comparison", fields.comparison, Match.LINES, record, source)
     case_sensitive = fields.case_sensitive is not False
     if match is Match.NUMERIC:
-        return Comparison(match, DEFAULT_TOLERANCE if fields.tolerance is None else fields.tolerance, case_sensitive)
+        return OutputComparison(
+            match, DEFAULT_TOLERANCE if fields.tolerance is None else fields.tolerance, case_sensitive
+        )
     if fields.tolerance is not None:
         raise source.bad("'tolerance' is for the comparison 'numeric' only; remove one of them", record)
-    return Comparison(match, case_sensitive=case_sensitive)
+    return OutputComparison(match, case_sensitive=case_sensitive)
 
 
 def _member(kind: type[Choice], key: str, value: str | None, default: Choice, record: Record, source: Source) -> Choice:

@@ -35,7 +35,7 @@ from halo_forge.problems.base import Format
 from halo_forge.problems.fields import Characters, Code, Identifier, Label, StrictRecord, checked
 from halo_forge.problems.files import Record, Source
 from halo_forge.problems.suites import build_suite
-from halo_forge.types import Case, Comparison, Language, Limits, Match, Problem
+from halo_forge.types import Case, Language, Limits, Match, OutputComparison, Problem
 
 LIMITS = Limits(cpu_s=6.0, memory_mb=1024)
 MAX_UNPACKED_BYTES = 512 * 1024 * 1024
@@ -127,7 +127,7 @@ def _with_tests(problem: Problem, record: Record, source: Source) -> Problem:
         asserts = (f"assert _agrees(_function, {test.input!r}, {test.output!r})" for test in tests)
         return replace(problem, tests=build_suite("livecodebench", setup, asserts), limit_per_test=True)
     cases = tuple(Case(test.input, test.output) for test in tests)
-    return replace(problem, cases=cases, comparison=Comparison(Match.DECIMALS))
+    return replace(problem, cases=cases, comparison=OutputComparison(Match.DECIMALS))
 
 
 def _tests(key: str, record: Record, source: Source) -> Iterator[TestCaseRecord]:

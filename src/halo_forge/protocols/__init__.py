@@ -6,13 +6,13 @@ from collections.abc import Mapping
 
 from halo_forge.errors import UserError, closest
 from halo_forge.protocols import bigcode, evalplus, livecodebench, lm_eval
-from halo_forge.protocols.base import Protocol
+from halo_forge.protocols.base import HarnessProtocol
 
 _ALL = (evalplus.PROTOCOL, lm_eval.PROTOCOL, bigcode.PROTOCOL, livecodebench.PROTOCOL)
-PROTOCOLS: Mapping[str, Protocol] = {protocol.name: protocol for protocol in _ALL}
+PROTOCOLS: Mapping[str, HarnessProtocol] = {protocol.name: protocol for protocol in _ALL}
 
 
-def find_protocol(name: str) -> Protocol:
+def find_protocol(name: str) -> HarnessProtocol:
     """The protocol called `name`."""
     if name in PROTOCOLS:
         return PROTOCOLS[name]

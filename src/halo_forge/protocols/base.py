@@ -1,10 +1,10 @@
 """What a protocol is: how another evaluation harness prompts a model, samples from it, and reads its answers.
 
 A number that is measured with a harness's protocol can stand beside the numbers that others published with it. Each
-protocol is one file that declares a `Protocol`. Templates contain ``{prompt}``, the problem's prompt character for
-character, or ``{stripped}``, the same without white space around it.
+protocol is one file that declares a `HarnessProtocol`. Templates contain ``{prompt}``, the problem's prompt
+character for character, or ``{stripped}``, the same without white space around it.
 
-A protocol sets defaults. What the user chooses instead is named in the result (`Protocol.changes`).
+A protocol sets defaults. What the user chooses instead is named in the result (`HarnessProtocol.changes`).
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ def continues_code(problem: Problem) -> bool:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Protocol:
+class HarnessProtocol:
     """One harness's way to measure a model.
 
     Attributes:
@@ -64,7 +64,7 @@ class Protocol:
     limits: Limits = field(default_factory=Limits)
     covers: Callable[[Problem], bool] = continues_code
     covered: str = "Python functions to complete, such as humaneval"
-    without_start: Protocol | None = None
+    without_start: HarnessProtocol | None = None
 
     def check(self, problems: tuple[Problem, ...]) -> None:
         """Check that the harness has problems of this kind."""
@@ -106,3 +106,6 @@ class Protocol:
             changed["samples"] = run["samples"]
         limits = {"cpu_s": self.limits.cpu_s, "memory_mb": self.limits.memory_mb}
         return changed | {name: run["limits"][name] for name in limits if run["limits"][name] != limits[name]}
+
+
+Protocol = HarnessProtocol  # its former name

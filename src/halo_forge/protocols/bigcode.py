@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 
-from halo_forge.protocols.base import Protocol
+from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.types import Limits, Problem, PromptStyle, Sample, SampleForm
 
 _STOP = ("\nclass", "\ndef", "\n#", "\n@", "\nprint", "\nif", "\n```", "<file_sep>")
@@ -24,7 +24,7 @@ def _program(problem: Problem, sample: Sample) -> str:
     return problem.prompt.strip() + re.split("|".join(map(re.escape, _STOP)), sample.text, maxsplit=1)[0]
 
 
-PROTOCOL = Protocol(
+PROTOCOL = HarnessProtocol(
     name="bigcode",
     harness="bigcode-evaluation-harness of July 2025",
     program=_program,

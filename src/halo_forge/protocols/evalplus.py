@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from halo_forge.protocols.base import Protocol, continues_code
+from halo_forge.protocols.base import HarnessProtocol, continues_code
 from halo_forge.protocols.sanitize import sanitize
 from halo_forge.types import Language, Limits, Problem, Sample, SampleForm
 
@@ -41,7 +41,7 @@ def _program(problem: Problem, sample: Sample) -> str:
     return sanitize(text, problem.entry_point)
 
 
-_PROTOCOL = Protocol(
+_PROTOCOL = HarnessProtocol(
     name="evalplus",
     harness="EvalPlus 0.3.1",
     program=_program,

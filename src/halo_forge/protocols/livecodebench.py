@@ -9,7 +9,7 @@ harness stops a program after 6 s of wall-clock time in a test, here it is CPU t
 
 from __future__ import annotations
 
-from halo_forge.protocols.base import Protocol
+from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.types import Limits, Problem, PromptStyle, Sample
 
 _WITH_STARTER_CODE = (
@@ -40,7 +40,7 @@ def _program(_problem: Problem, sample: Sample) -> str:
     return "\n".join(lines[fences[-2] + 1 : fences[-1]]) if len(fences) > 1 else ""
 
 
-PROTOCOL = Protocol(
+PROTOCOL = HarnessProtocol(
     name="livecodebench",
     harness="LiveCodeBench of July 2025",
     program=_program,

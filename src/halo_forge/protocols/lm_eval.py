@@ -9,7 +9,7 @@ Limits: the harness stops a program after 3 s of wall-clock time, here it is CPU
 
 from __future__ import annotations
 
-from halo_forge.protocols.base import Protocol
+from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.types import Limits, Problem, Sample, SampleForm
 
 _STOP = ("\nclass", "\ndef", "\n#", "\nif", "\nprint")
@@ -21,7 +21,7 @@ def _program(problem: Problem, sample: Sample) -> str:
     return problem.prompt + text
 
 
-PROTOCOL = Protocol(
+PROTOCOL = HarnessProtocol(
     name="lm-eval",
     harness="lm-evaluation-harness 0.4.13",
     program=_program,

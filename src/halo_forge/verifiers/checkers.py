@@ -16,7 +16,7 @@ from functools import partial
 
 from halo_forge.problems.jsonl import MAX_OUTPUT_CHARS, truncate
 from halo_forge.sandbox.base import ResourceLimits
-from halo_forge.types import Case, Comparison, Execution, Match, Outcome, Problem, Verdict
+from halo_forge.types import Case, Execution, Match, Outcome, OutputComparison, Problem, Verdict
 from halo_forge.verifiers.base import VerdictBuilder, failure
 
 _MAX_SHOWN = 120
@@ -46,7 +46,7 @@ _NUMBER_IN_WORD = re.compile(
 Equal = Callable[[bytes, bytes], bool]
 
 
-def difference(expected: str, actual: bytes, comparison: Comparison) -> str | None:
+def difference(expected: str, actual: bytes, comparison: OutputComparison) -> str | None:
     """A description of the first difference that matters under `comparison`, or ``None``."""
     wanted = expected.encode("utf-8", "surrogatepass")
     equal = operator.eq if comparison.case_sensitive else _equal_ignoring_case

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from halo_forge.protocols.base import Protocol
+from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.types import Language, Problem, Sample, Verdict
 from halo_forge.verifiers.base import Verifier
 from halo_forge.verifiers.extract import program_digest
@@ -16,7 +16,7 @@ class ProtocolVerifier:
     """Passes the program that `protocol` finds to a verifier, which then extracts nothing itself."""
 
     verifier: Verifier
-    protocol: Protocol
+    protocol: HarnessProtocol
 
     @property
     def name(self) -> str:
