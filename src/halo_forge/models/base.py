@@ -11,11 +11,11 @@ import gc
 import hashlib
 import os
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from itertools import islice
-from typing import Protocol
+from typing import Any, Protocol
 
 from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.types import JSONObject, Problem, PromptStyle, Sample
@@ -49,10 +49,14 @@ class FewShot:
 
 @dataclass(frozen=True, slots=True)
 class SamplingSettings:
-    """How to sample. The settings are part of a run's identity: different settings make a different run."""
+    """How to sample. The settings are part of a run's identity: different settings make a different run.
+
+    Penalties come first, then the temperature, then the truncations. One that is ``None`` is off, whatever the engine
+    would do by default.
+    """
 
     temperature: float = 0.7  # 0 is greedy
-    top_p: float = 0.95  # nucleus sampling; no other truncation (top-k, min-p) is ever applied behind the user's back
+    top_p: float = 0.95  # nucleus sampling
     max_tokens: int = 512  # limit on generated tokens per sample
     seed: int = 0  # the run's seed; `sample_seed` derives each sample's seed from it
     system_prompt: str | None = None  # `None` leaves it to the model's chat template
@@ -62,6 +66,26 @@ class SamplingSettings:
     think_budget: int | None = None
     few_shot: FewShot | None = None  # solved examples that precede every problem
     protocol: HarnessProtocol | None = None  # words the prompts and stop sequences as another harness does
+    top_k: int | None = None  # only this many of the most probable tokens can be chosen
+    presence_penalty: float | None = None  # subtracted from the logit of each token that the answer contains already
+    repetition_penalty: float | None = None  # scales the logits of the tokens of prompt and answer; 1 changes nothing
+    thinking: bool | None = None  # the chat template's switch; `None` leaves it to the template
+    reasoning_effort: str | None = None  # in the model's own words, such as low, medium or high
+    request_fields: Mapping[str, Any] | None = field(default=None, hash=False)  # added to each request to a server
+    # the settings that the user left to the model (``--sampling model``) and that have its values
+    from_model: tuple[str, ...] | None = None
+    # those that are not sent to a server, which applies defaults that it does not show
+    left_to_server: tuple[str, ...] | None = None
+
+    @property
+    def template_arguments(self) -> JSONObject:
+        """The variables for a chat template. Templates ignore those that they do not know."""
+        arguments: JSONObject = {}
+        if self.thinking is not None:  # DeepSeek, Granite and Kimi have the second name
+            arguments |= {"enable_thinking": self.thinking, "thinking": self.thinking}
+        if self.reasoning_effort is not None:
+            arguments["reasoning_effort"] = self.reasoning_effort
+        return arguments
 
     @property
     def max_total_tokens(self) -> int:
@@ -80,10 +104,8 @@ class SamplingSettings:
         """
         shots = None if self.few_shot is None else self.few_shot.identity()
         named = {**asdict(replace(self, few_shot=None, protocol=None)), "few_shot": shots}
-        return {key: value for key, value in named.items() if value is not None or key not in _LATER}
-
-
-_LATER = ("think_budget", "few_shot", "protocol")  # left out if unused, so that earlier runs can be continued
+        used = {key: value for key, value in named.items() if value is not None or key == "system_prompt"}
+        return used | dict.fromkeys(self.left_to_server or ())
 
 
 @dataclass(frozen=True, slots=True)
