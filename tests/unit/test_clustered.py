@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from halo_forge.compare.statistics import clustered_mean, difference, interval
+from halo_forge.comparison.statistics import clustered_mean, difference, interval
 
 
 def counts(seed: int) -> list[tuple[int, int]]:

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from comparing import RUN, changed, counts, result
-from halo_forge.compare import compare, obstacles, remarks, setting_differences
+from halo_forge.comparison.build import build_comparison
+from halo_forge.comparison.checks import obstacles, remarks, setting_differences
 from halo_forge.result import ProblemCount, Result
 
 PAIRS = [(4, 1), (4, 3), (4, 0)]
@@ -167,7 +168,7 @@ def test_totals_of_other_sets_are_refused() -> None:
 
 def test_forced_results_are_compared_on_what_they_share() -> None:
     a, b = result("a", [(4, 1), (4, 3), (4, 4)]), result("b", [(4, 2), (4, 4)])
-    found = compare([a, b], "a", [1], forced=obstacles([a, b]))
+    found = build_comparison([a, b], "a", [1], forced=obstacles([a, b]))
     assert [row.total for row in found.rows] == [2, 2]
     assert [row.pass_at_k[1].value for row in found.rows] == [0.5, 0.75]
     assert found.pairs[0].problems == 2
@@ -176,14 +177,14 @@ def test_forced_results_are_compared_on_what_they_share() -> None:
 
 def test_nothing_in_common_gives_no_verdict() -> None:
     b = changed(result("b", PAIRS), problems={"q": ProblemCount(n=4, c=1)})
-    (pair,) = compare([result("a", PAIRS), b], "a", [1]).pairs
+    (pair,) = build_comparison([result("a", PAIRS), b], "a", [1]).pairs
     assert (pair.p_value, pair.distinguishable) == (None, None)
     assert pair.why_not == "they have no problem in common"
 
 
 def test_pairs_begin_with_the_baseline_and_are_corrected_together() -> None:
     results = [result(name, [(4, c)] * 3 + [(4, 0)]) for name, c in (("a", 1), ("b", 2), ("c", 3))]
-    found = compare(results, "b", [1])
+    found = build_comparison(results, "b", [1])
     assert [(pair.a, pair.b) for pair in found.pairs] == [("a", "b"), ("c", "b"), ("c", "a")]
     assert all(pair.p_value == 0.25 for pair in found.pairs)
     assert all(pair.p_holm == 0.75 for pair in found.pairs)
@@ -191,7 +192,7 @@ def test_pairs_begin_with_the_baseline_and_are_corrected_together() -> None:
 
 def test_totals_alone_give_rates_and_no_test() -> None:
     totals = Result(path="b.json", name="b", total=3, passed=2, pass_at_k={1: 0.55, 5: None})
-    found = compare([result("a", PAIRS), totals], "a", [1, 5, 7])
+    found = build_comparison([result("a", PAIRS), totals], "a", [1, 5, 7])
     row = found.rows[1]
     assert [row.pass_at_k[k].value for k in (1, 5, 7)] == [0.55, None, None]
     assert (row.pass_rate.value, row.samples, row.rerun_se[1]) == (2 / 3, None, None)
@@ -200,7 +201,7 @@ def test_totals_alone_give_rates_and_no_test() -> None:
 
 
 def test_problems_that_changed_sides() -> None:
-    found = compare(
+    found = build_comparison(
         [result("a", [(4, 0), (4, 4), (4, 0), (4, 2)]), result("b", [(4, 1), (4, 0), (4, 3), (4, 1)])], "a", [1]
     )
     (pair,) = found.pairs
@@ -213,9 +214,9 @@ def test_problems_that_changed_sides() -> None:
 
 
 def test_same_problems_and_new_problems_apart() -> None:
-    found = compare([result("a", [(4, 1), (4, 3)]), result("b", [(4, 2), (4, 4)])], "a", [1])
+    found = build_comparison([result("a", [(4, 1), (4, 3)]), result("b", [(4, 2), (4, 4)])], "a", [1])
     # within-problem variance of (4, 1) and (4, 3) is 1/16, of (4, 2) 1/12, of (4, 4) 0
     assert found.rows[0].rerun_se[1] == pytest.approx((2 / 16) ** 0.5 / 2)
     assert found.pairs[0].rerun_se == pytest.approx((2 / 16 + 1 / 12) ** 0.5 / 2)
-    single = compare([result("a", [(1, 1), (1, 0)]), result("b", [(1, 1), (1, 1)])], "a", [1])
+    single = build_comparison([result("a", [(1, 1), (1, 0)]), result("b", [(1, 1), (1, 1)])], "a", [1])
     assert single.pairs[0].rerun_se is None

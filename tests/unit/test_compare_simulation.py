@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 
 from comparing import result
-from halo_forge.compare import compare
+from halo_forge.comparison.build import build_comparison
 from halo_forge.metrics import mean_pass_at_k
 
 ALPHA, BETA = 0.6, 0.9
@@ -40,7 +40,7 @@ def test_coverage_and_false_alarms(problems: int, samples: int, k: int) -> None:
         assert found.low is not None
         assert found.high is not None
         covered += found.low <= truth <= found.high
-        (pair,) = compare([result("a", a), result("b", b)], "a", [k]).pairs
+        (pair,) = build_comparison([result("a", a), result("b", b)], "a", [k]).pairs
         assert pair.low is not None
         assert pair.high is not None
         covered_gap += pair.low <= 0 <= pair.high
@@ -57,5 +57,5 @@ def test_a_real_difference_is_found() -> None:
         rate = rng.beta(ALPHA, BETA, 164)
         a = [(10, int(c)) for c in rng.binomial(10, rate)]
         b = [(10, int(c)) for c in rng.binomial(10, np.minimum(1, rate + 0.1))]
-        found += bool(compare([result("a", a), result("b", b)], "a", [1]).pairs[0].distinguishable)
+        found += bool(build_comparison([result("a", a), result("b", b)], "a", [1]).pairs[0].distinguishable)
     assert found >= 45

@@ -8,8 +8,8 @@ import pytest
 from rich.console import Console
 
 from comparing import changed, discordant, result
-from halo_forge.compare import compare
-from halo_forge.comparison import Comparison
+from halo_forge.comparison.build import build_comparison
+from halo_forge.comparison.types import Comparison
 from halo_forge.report.comparison_terminal import render
 from halo_forge.report.comparison_text import format_p, format_points, headline, sentence
 
@@ -36,7 +36,7 @@ def test_the_table_is_split_where_the_window_is_narrow(width: int, tables: int) 
         )
         for name, c in (("base", 0), ("tuned", 4))
     ]
-    lines = shown(compare(results, "base", [1]), width)
+    lines = shown(build_comparison(results, "base", [1]), width)
     assert sum(line.startswith("model ") for line in lines) == tables
     assert not any("…" in line for line in lines)
     assert max(map(len, lines)) <= width
@@ -47,12 +47,12 @@ def test_the_table_is_split_where_the_window_is_narrow(width: int, tables: int) 
 
 def test_long_names_are_folded() -> None:
     results = [result(f"models/{'x' * 60}/{i}", [(2, 1), (2, i)]) for i in range(2)]
-    assert max(map(len, shown(compare(results, results[0].name, [1]), 80))) <= 80
+    assert max(map(len, shown(build_comparison(results, results[0].name, [1]), 80))) <= 80
 
 
 def test_markup_in_names_is_text() -> None:
     results = [result(name, [(2, 1), (2, 2)]) for name in ("[bold]a[/]", "[link=x]b")]
-    text = "\n".join(shown(compare(results, "[bold]a[/]", [1]), 200))
+    text = "\n".join(shown(build_comparison(results, "[bold]a[/]", [1]), 200))
     assert "[bold]a[/]" in text
     assert "[link=x]b" in text
 
@@ -64,7 +64,7 @@ def test_many_results_show_the_categories_of_two() -> None:
         assert one.problems is not None
         problems = {name: count.model_copy(update={"category": name}) for name, count in one.problems.items()}
         results.append(one.model_copy(update={"problems": problems}))
-    (header,) = [line for line in shown(compare(results, "m0", [1]), 200) if line.startswith("category")]
+    (header,) = [line for line in shown(build_comparison(results, "m0", [1]), 200) if line.startswith("category")]
     assert "m0, pass@1" in header
     assert "m4, pass@1" in header
     assert "m1, pass@1" not in header
@@ -80,9 +80,9 @@ def test_p_in_words(p: float, words: str) -> None:
 
 def test_of_equals_none_is_the_best() -> None:
     alike = [result(name, [(2, 1), (2, 1)]) for name in ("a", "b", "c")]
-    assert headline(compare(alike, "a", [1])) == "No telling which is best: they all came out alike at pass@1."
+    assert headline(build_comparison(alike, "a", [1])) == "No telling which is best: they all came out alike at pass@1."
     better = [*alike[:2], result("c", [(2, 2), (2, 1)])]
-    assert headline(compare(better, "a", [1])).startswith("Best at pass@1: c (75.0%).")
+    assert headline(build_comparison(better, "a", [1])).startswith("Best at pass@1: c (75.0%).")
 
 
 def test_points() -> None:
@@ -91,17 +91,17 @@ def test_points() -> None:
 
 def test_sentences_of_special_pairs() -> None:
     a, b = discordant(4, 0, 0)
-    (pair,) = compare([result("b", b), result("a", a)], "b", [1]).pairs
+    (pair,) = build_comparison([result("b", b), result("a", a)], "b", [1]).pairs
     assert sentence(pair, 1) == (
         "a - b: +100.0 pts, 95% CI [-5.4, +100.0], paired p = 0.12. Not distinguishable. "
         "Every problem differs by the same, so this run cannot say how many would be needed."
     )
-    (pair,) = compare([result("b", b[:1]), result("a", a[:1])], "b", [1]).pairs
+    (pair,) = build_comparison([result("b", b[:1]), result("a", a[:1])], "b", [1]).pairs
     assert sentence(pair, 1) == (
         "a - b: +100.0 pts, no interval (a single problem), paired p = 1. Not distinguishable. "
         "One problem says nothing about others."
     )
-    (pair,) = compare([result("b", b), result("a", b)], "b", [1]).pairs
+    (pair,) = build_comparison([result("b", b), result("a", b)], "b", [1]).pairs
     assert "Every problem does equally well with both" in sentence(pair, 1)
-    (pair,) = compare([result("b", [(2, 0), (2, 1)]), result("a", [(2, 2), (2, 1)])], "b", [1]).pairs
+    (pair,) = build_comparison([result("b", [(2, 0), (2, 1)]), result("a", [(2, 2), (2, 1)])], "b", [1]).pairs
     assert "2 problems are too few to detect any gap reliably; a true gap of 50.0 would need about" in sentence(pair, 1)

@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 
 from comparing import changed, result
-from halo_forge.compare import compare
-from halo_forge.comparison import Comparison
+from halo_forge.comparison.build import build_comparison
+from halo_forge.comparison.types import Comparison
 from halo_forge.problems.jsonl import CUT, StoredProblem
 from halo_forge.report.figures import curves, outcome_counts
 from halo_forge.report.html import to_html
@@ -32,7 +32,7 @@ PAIRS = [(4, 1), (4, 0), (4, 4)]
 
 def one(**changes: Any) -> Comparison:
     only = changed(result("a", PAIRS), **changes)
-    return compare([only], only.name, (1,))
+    return build_comparison([only], only.name, (1,))
 
 
 def evidence(*texts: str, problem: str = "p0", outcome: Outcome = Outcome.WRONG_ANSWER) -> Evidence:
@@ -132,7 +132,7 @@ def test_curves_go_as_far_as_every_problem_has_samples() -> None:
     assert curve.points[1].value == pytest.approx(5 / 12)
     assert curve.points[4].value == pytest.approx(2 / 3)
     many = result("b", [(5000, 100)] * 2)
-    points = list(curves(compare([many], "b", (1,)))[0].points)
+    points = list(curves(build_comparison([many], "b", (1,)))[0].points)
     assert points[0] == 1
     assert points[-1] == 5000
     assert len(points) <= 24
@@ -140,14 +140,14 @@ def test_curves_go_as_far_as_every_problem_has_samples() -> None:
 
 def test_a_result_with_totals_only_has_the_points_that_it_states() -> None:
     totals = Result(path="t.json", name="t", total=10, passed=3, solved=4, pass_at_k={1: 0.3, 10: None})
-    (curve,) = curves(compare([totals], "t", (1,)))
+    (curve,) = curves(build_comparison([totals], "t", (1,)))
     assert {k: estimate.value for k, estimate in curve.points.items()} == {1: 0.3}
-    assert "<html" in to_html(compare([totals], "t", (1,)), [Evidence()]).decode()
+    assert "<html" in to_html(build_comparison([totals], "t", (1,)), [Evidence()]).decode()
 
 
 def test_charts_are_well_formed_and_inside_their_frame() -> None:
-    several = compare([result(str(i), PAIRS) for i in range(10)], "0", (1,))
-    single = compare([result("a", [(1, 1), (1, 0)]), result("b", [(1, 0), (1, 0)])], "a", (1,))
+    several = build_comparison([result(str(i), PAIRS) for i in range(10)], "0", (1,))
+    single = build_comparison([result("a", [(1, 1), (1, 0)]), result("b", [(1, 0), (1, 0)])], "a", (1,))
     found = outcome_counts(one().rows[0].result, evidence("x", "y"))
     assert found is not None
     for chart in (

@@ -16,10 +16,10 @@ from rich.console import Console
 
 from halo_forge.cli.reporting import find_summary, report_raft, write_raft_page
 from halo_forge.errors import ResultFileError, UserError
+from halo_forge.raft.record import read_run
 from halo_forge.raft.summary import UNLIKE
 from halo_forge.report.html import raft_to_html
 from halo_forge.report.html.charts import rates_chart
-from halo_forge.report.raft_run import read_run
 from halo_forge.report.raft_text import render
 from halo_forge.types import Estimate, JSONObject
 from raft_summaries import SUMMARY, of_one_cycle, summary, untested, with_sham, without_dev, without_sham

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from rich.console import Console
 
-from halo_forge.report.raft_run import Difference, is_summary, read_run
+from halo_forge.raft.record import Difference, is_summary, read_run
 from halo_forge.report.raft_text import difference_in_words, first_line, headroom, render, sentences
 from halo_forge.types import JSONObject
 from raft_summaries import of_one_cycle, summary, untested, with_sham, without_dev, without_sham

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.cli import reporting
-from halo_forge.report.raft_run import read_run
+from halo_forge.raft.record import read_run
 from halo_forge.tracking.base import Record
 from halo_forge.tracking.record import raft_records
 from halo_forge.types import JSONObject

@@ -9,10 +9,10 @@ from pathlib import Path
 from halo_forge.cli.app import err, note, out
 from halo_forge.cli.arguments import checked_folder, checked_page, file_or_in_folder, write_file
 from halo_forge.cli.config import ks_as_given, parse_metrics
-from halo_forge.cli.reporting import comparison_of, files_of, load, write_reports
+from halo_forge.cli.reporting import files_of, load, write_reports
 from halo_forge.cli.verbs.benchmark import CompareOptions
-from halo_forge.comparison import Comparison
-from halo_forge.errors import ResultFileError, StoreError, UserError, quote_path
+from halo_forge.comparison import Comparison, compare
+from halo_forge.errors import StoreError, UserError, quote_path
 from halo_forge.report.comparison_formats import to_csv, to_json, to_latex, to_markdown
 from halo_forge.report.comparison_terminal import render
 from halo_forge.result import Result
@@ -27,16 +27,13 @@ def compare_results(options: CompareOptions) -> None:
     """Compare results, then print the comparison and write the requested files."""
     ks, metrics = ks_as_given(options.k), parse_metrics(options.metrics)
     results = load(options.results)
-    if len(results) < 2:
-        found = f"only {quote_path(results[0].path)}" if results else "no result"
-        raise ResultFileError(f"{found} to compare; name two result files or more, or a folder of them")
     output = None
     if options.output is not None and options.output != "-":
         output = _checked_output(file_or_in_folder(options.output, "comparison.json"), results)
     page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
     if output is not None and page is not None and output.resolve() == page.resolve():
         raise UserError(f"--output and --html both name {quote_path(str(output))}; give them two files")
-    comparison = comparison_of(results, options.baseline, ks, metrics, force=options.force)
+    comparison = compare(results, baseline=options.baseline, ks=ks, metrics=metrics, force=options.force)
     if output is not None:
         write_file(output, encode_document(to_json(comparison)))
     _print(comparison, "json" if options.output == "-" else options.format_)

@@ -6,7 +6,6 @@ A failure of a tracker (``--track``) does not affect the result.
 from __future__ import annotations
 
 import json
-import os
 import threading
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -15,13 +14,11 @@ from halo_forge.cli.app import err, note
 from halo_forge.cli.arguments import checked_folder, checked_page, write_file
 from halo_forge.cli.config import ks_as_given
 from halo_forge.cli.verbs.benchmark import ReportOptions
-from halo_forge.compare import compare, obstacles
-from halo_forge.comparison import Comparison
-from halo_forge.errors import ResultFileError, StoreError, UserError, closest, quote_path
-from halo_forge.optional_metrics import Metric
-from halo_forge.problems.files import stem
+from halo_forge.comparison import side_by_side
+from halo_forge.comparison.types import Comparison
+from halo_forge.errors import ResultFileError, StoreError, UserError, quote_path
 from halo_forge.raft.plan import RunPaths
-from halo_forge.report.raft_run import is_summary, read_run
+from halo_forge.raft.record import is_summary, read_run
 from halo_forge.result import Result
 from halo_forge.results import evidence_of, load_results
 from halo_forge.store import RunFiles
@@ -31,7 +28,6 @@ from halo_forge.tracking.post import post
 from halo_forge.tracking.record import raft_records, record_of
 from halo_forge.types import JSONObject
 
-_SHOWN_OBSTACLES = 6
 _SUMMARY_KEY = b'"chosen_cycle"'
 _LARGEST = 64 * 1024 * 1024  # bytes; a summary has a few numbers for each step, a result can be far larger
 
@@ -46,8 +42,8 @@ def report_results(options: ReportOptions) -> None:
         raise UserError("nothing to write; give --html FILE, or --figures DIR")
     results = load(options.results)
     page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
-    ks = _common_ks(results) if options.k is None else ks_as_given(options.k)
-    write_reports(comparison_of(results, options.baseline, ks, force=options.force), page, folder)
+    ks = None if options.k is None else ks_as_given(options.k)
+    write_reports(side_by_side(results, baseline=options.baseline, ks=ks, force=options.force), page, folder)
 
 
 def write_reports(comparison: Comparison, page: Path | None, folder: Path | None) -> None:
@@ -75,13 +71,7 @@ def write_page_of_run(page: Path, result: Path) -> None:
     except ResultFileError as error:
         note(f"no report: {error}")
         return
-    write_reports(comparison_of(results, None, _common_ks(results), force=False), page, None)
-
-
-def _common_ks(results: Sequence[Result]) -> tuple[int, ...]:
-    """Every k for which all results have pass@k; 1 if there is none."""
-    defined = ({k for k, value in result.pass_at_k.items() if value is not None} for result in results)
-    return tuple(sorted(set.intersection(*defined))) or (1,)
+    write_reports(side_by_side(results), page, None)
 
 
 def files_of(results: Sequence[Result]) -> list[Path]:
@@ -98,43 +88,6 @@ def load(paths: Sequence[str]) -> list[Result]:
     for line in loaded.notes:
         note(f"note: {line}")
     return loaded.results
-
-
-def comparison_of(
-    results: Sequence[Result], baseline: str | None, ks: Sequence[int], metrics: Sequence[Metric] = (), *, force: bool
-) -> Comparison:
-    """Compare results. A single result is allowed too.
-
-    Args:
-        baseline: the baseline as typed; ``None`` for the first result.
-    """
-    base = results[0].name if baseline is None else find_baseline(baseline, results)
-    against = obstacles(results)
-    if against and not force:
-        more = [f"and {len(against) - _SHOWN_OBSTACLES} more"] if len(against) > _SHOWN_OBSTACLES else []
-        reasons = "; ".join([*against[:_SHOWN_OBSTACLES], *more])
-        raise ResultFileError(f"not comparable: {reasons}; --force compares them all the same")
-    k = ks[0]  # decides which result is better, so every problem needs that many samples
-    for result in results:
-        for name, problem in (result.problems or {}).items():
-            if problem.n < k:
-                raise ResultFileError(
-                    f"{quote_path(result.path)}: pass@{k} needs {k} samples of every problem, and '{name}' has "
-                    f"{problem.n}; put another k first in --k, or run it with more --samples"
-                )
-    return compare(results, base, ks, metrics, against)
-
-
-def find_baseline(wanted: str, results: Sequence[Result]) -> str:
-    """The name of the one result that `wanted` refers to: by its path, its name in the table, or its file name."""
-    names = [result.name for result in results]
-    paths, stems = [os.path.realpath(result.path) for result in results], [stem(result.path) for result in results]
-    for typed, candidates in ((os.path.realpath(wanted), paths), (wanted, names), (stem(wanted), stems)):
-        if candidates.count(typed) == 1:
-            return names[candidates.index(typed)]
-    near = closest(wanted, names)
-    advice = f"did you mean {quote_path(near)}?" if near is not None else f"there are {', '.join(names)}"
-    raise UserError(f"--baseline {quote_path(wanted)}: none of these results; {advice}")
 
 
 def find_summary(path: str) -> tuple[Path, JSONObject] | None:

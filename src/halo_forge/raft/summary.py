@@ -12,8 +12,8 @@ from pathlib import Path
 from statistics import median
 
 from halo_forge import __version__
-from halo_forge.compare import setting_differences
-from halo_forge.compare.statistics import clustered_mean
+from halo_forge.comparison.checks import setting_differences
+from halo_forge.comparison.statistics import clustered_mean
 from halo_forge.hardware.figures import summarize_hardware
 from halo_forge.hardware.session import decode_session
 from halo_forge.metrics import mean_pass_at_k, mean_rate, pass_at_k

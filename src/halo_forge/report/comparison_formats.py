@@ -10,8 +10,9 @@ import io
 from collections.abc import Iterator
 from dataclasses import asdict
 
-from halo_forge.comparison import COMPARISON, Comparison, Pair, Row
+from halo_forge.comparison.types import Comparison, Pair, Row
 from halo_forge.report.comparison_text import against_baseline, comparison_table, headline, sentence, verdict
+from halo_forge.results.result_file import COMPARISON
 from halo_forge.types import Estimate, JSONObject
 
 

@@ -9,7 +9,7 @@ from rich.measure import Measurement
 from rich.table import Table
 from rich.text import Text
 
-from halo_forge.comparison import Comparison, Pair
+from halo_forge.comparison.types import Comparison, Pair
 from halo_forge.report.comparison_text import (
     Cell,
     against_baseline,

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from math import floor, log10
 
-from halo_forge.comparison import Change, Comparison, Pair, Row
+from halo_forge.comparison.types import Change, Comparison, Pair, Row
 from halo_forge.report.terminal import format_interval, format_percent, format_seconds, pluralise
 from halo_forge.types import Estimate
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from halo_forge.comparison import Comparison
+from halo_forge.comparison.types import Comparison
 from halo_forge.errors import UserError, pip_install
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.registry import not_installed

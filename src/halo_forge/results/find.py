@@ -19,6 +19,9 @@ from halo_forge.results.result_file import (
     read_sample_lines,
 )
 
+ResultSource = Result | str | os.PathLike[str]
+"""A result, its file, or a folder of results."""
+
 _RUN = ".run.json"
 _DEEPEST = 4  # levels of folders that are searched below the named one
 _LARGEST = 256 * 1024 * 1024  # bytes; larger files in a folder are skipped
@@ -31,8 +34,8 @@ class LoadedResults(NamedTuple):
     notes: list[str]
 
 
-def load_results(paths: Sequence[str]) -> LoadedResults:
-    """Load every result at `paths`, in order, without duplicates and with unique names.
+def load_results(sources: Sequence[ResultSource]) -> LoadedResults:
+    """Load every result of `sources`, in order, with unique names. A file that is named twice is read once.
 
     Settings of runs and earlier comparisons are skipped, because a shell pattern such as ``results/*.json`` matches
     them too.
@@ -41,12 +44,16 @@ def load_results(paths: Sequence[str]) -> LoadedResults:
         ResultFileError: a file cannot be read or is no result, or a folder holds none.
     """
     loaded = LoadedResults([], [])
-    files = (file for path in paths for file in (_folder(path) if os.path.isdir(path) else [path]))
-    first: dict[str, str] = {}
-    for file in files:
-        first.setdefault(os.path.realpath(file), file)
-    for file in first.values():
-        _load(file, loaded)
+    seen: set[str] = set()
+    for source in sources:
+        if isinstance(source, Result):
+            loaded.results.append(source)
+            continue
+        path = os.fspath(source)
+        for file in _folder(path) if os.path.isdir(path) else [path]:
+            if (real := os.path.realpath(file)) not in seen:
+                seen.add(real)
+                _load(file, loaded)
     return LoadedResults(with_names(loaded.results), loaded.notes)
 
 
@@ -115,11 +122,23 @@ def _natural(path: str) -> list[tuple[int, str]]:
 
 def with_names(results: Sequence[Result]) -> list[Result]:
     """Name the results after their models if these differ, otherwise after their files, otherwise after their paths."""
+    results = _with_paths(results)
     paths = _without_shared_start([os.path.splitext(result.path)[0] for result in results])
     candidates = ([result.model for result in results], [stem(result.path) for result in results], paths)
     escaped = [quote_path(result.path) for result in results]  # for terminals and LaTeX comments
     names = next((found for found in candidates if _are_unique(found)), escaped)
     return [result.model_copy(update={"name": str(name)}) for result, name in zip(results, names, strict=True)]
+
+
+def _with_paths(results: Sequence[Result]) -> list[Result]:
+    """Messages and checks tell results apart by their paths, so one without a path of its own gets a number."""
+    paths = [result.path for result in results]
+    return [
+        result
+        if result.path and result.path not in paths[:place]
+        else result.model_copy(update={"path": f"result {place + 1}"})
+        for place, result in enumerate(results)
+    ]
 
 
 def _are_unique(names: Sequence[str | None]) -> bool:

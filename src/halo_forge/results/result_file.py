@@ -11,13 +11,13 @@ from dataclasses import dataclass
 
 from pydantic import ValidationError
 
-from halo_forge.comparison import COMPARISON
 from halo_forge.errors import json_type, quote
 from halo_forge.problems.fields import error_message
 from halo_forge.problems.files import ByteStream, Record, Source, read_records, stem
 from halo_forge.result import ProblemCount, Result, TokenCount
 from halo_forge.types import JSONObject, Outcome
 
+COMPARISON = "halo-forge comparison"  # the value of "kind" in a comparison's JSON
 _RESULT_KEY = "pass_at_k"
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from halo_forge.comparison import Comparison, Row
+from halo_forge.comparison.types import Comparison, Row
 from halo_forge.report.comparison_text import (
     UNKNOWN,
     Cell,

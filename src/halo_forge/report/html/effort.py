@@ -10,7 +10,7 @@ from typing import Any
 
 from markupsafe import Markup
 
-from halo_forge.comparison import Row
+from halo_forge.comparison.types import Row
 from halo_forge.report.html import charts
 from halo_forge.report.html.parts import Section
 from halo_forge.report.terminal import format_seconds

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from itertools import accumulate, chain
 from typing import Any
 
-from halo_forge.comparison import Comparison
+from halo_forge.comparison.types import Comparison
 from halo_forge.problems.jsonl import CUT, StoredProblem, truncate
 from halo_forge.results.beside import Answer, Evidence
 from halo_forge.types import JSONObject, Outcome

@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from halo_forge.problems.jsonl import truncate
+from halo_forge.raft.record import BASELINE, FINAL, SHAM, RaftRun
 from halo_forge.raft.summary import UNDECIDED, UNLIKE
 from halo_forge.report.comparison_text import Cell, format_points, rate_cell
 from halo_forge.report.html import charts
 from halo_forge.report.html.build import Content, flat_settings
 from halo_forge.report.html.parts import Section, Table, text_lines
-from halo_forge.report.raft_run import BASELINE, FINAL, SHAM, RaftRun
 from halo_forge.report.raft_text import (
     cycle_table,
     difference_in_words,

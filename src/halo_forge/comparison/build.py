@@ -1,4 +1,4 @@
-"""Builds a `Comparison` from results that may be compared."""
+"""Builds a `Comparison` from results. It checks nothing: `halo_forge.comparison.compare` does."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from itertools import combinations
 
-from halo_forge.compare.comparable import common_problems, remarks
-from halo_forge.compare.statistics import difference, holm
-from halo_forge.comparison import Category, Change, Comparison, Pair, Row
+from halo_forge.comparison.checks import common_problems, remarks
+from halo_forge.comparison.statistics import difference, holm
+from halo_forge.comparison.types import Category, Change, Comparison, Pair, Row
 from halo_forge.errors import quote_path
 from halo_forge.metrics import mean_pass_at_k, mean_rate, rerun_standard_error
 from halo_forge.optional_metrics import Metric
@@ -19,7 +19,7 @@ from halo_forge.types import UNCATEGORIZED, Estimate
 _LEVEL = 0.05
 
 
-def compare(
+def build_comparison(
     results: Sequence[Result],
     baseline: str,
     ks: Sequence[int],
@@ -31,7 +31,7 @@ def compare(
     Args:
         baseline: name of one of the results.
         ks: values of k for pass@k. Tests and categories use the first.
-        forced: overridden reasons against the comparison, see `halo_forge.compare.comparable.obstacles`.
+        forced: overridden reasons against the comparison, see `halo_forge.comparison.checks.obstacles`.
 
     Raises:
         ValueError: a result with counts has fewer samples of a problem than the first k.

@@ -13,8 +13,6 @@ from enum import StrEnum
 from halo_forge.result import Result
 from halo_forge.types import Estimate
 
-COMPARISON = "halo-forge comparison"  # the value of "kind" in a comparison's JSON
-
 
 class Method(StrEnum):
     """How a p-value was calculated."""
@@ -129,6 +127,19 @@ class Comparison:
     def k(self) -> int:
         """The k on which the verdict is based."""
         return self.ks[0]
+
+    @property
+    def headline(self) -> str:
+        """The answer in a sentence."""
+        from halo_forge.report.comparison_text import headline
+
+        return headline(self)
+
+    def _repr_markdown_(self) -> str:
+        """The table and the verdict, which a notebook shows."""
+        from halo_forge.report.comparison_formats import to_markdown
+
+        return to_markdown(self)
 
     def against_baseline(self, name: str) -> Pair | None:
         """The pair of a row and the baseline; ``None`` for the baseline itself."""

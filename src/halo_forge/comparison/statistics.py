@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 from functools import lru_cache
 
-from halo_forge.comparison import Method
+from halo_forge.comparison.types import Method
 from halo_forge.metrics import pass_at_k
 
 Counts = Sequence[tuple[int, int]]

@@ -1,0 +1,12 @@
+"""Compares results: which is better, by how much, and whether the difference is real.
+
+`compare` is the way in. `checks` finds reasons against a comparison, `statistics` has the tests and intervals, and
+`build` combines them in a `Comparison`. Nothing here prints or writes.
+
+Limits: 5% significance and 95% intervals throughout. Differences within categories are shown but not tested.
+"""
+
+from halo_forge.comparison.entry import compare, side_by_side
+from halo_forge.comparison.types import Category, Change, Comparison, Method, Pair, Row
+
+__all__ = ["Category", "Change", "Comparison", "Method", "Pair", "Row", "compare", "side_by_side"]

@@ -1,0 +1,114 @@
+"""Compares results or their files, with the same checks for the command line and for Python."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import replace
+
+from halo_forge.comparison.build import build_comparison
+from halo_forge.comparison.checks import obstacles
+from halo_forge.comparison.types import Comparison
+from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
+from halo_forge.optional_metrics import Metric
+from halo_forge.problems.files import stem
+from halo_forge.result import Result
+from halo_forge.results.find import ResultSource, load_results, with_names
+
+_SHOWN_OBSTACLES = 6
+
+
+def compare(
+    sources: Sequence[ResultSource],
+    *,
+    baseline: ResultSource | None = None,
+    ks: Sequence[int] = (1,),
+    metrics: Sequence[Metric] = (),
+    force: bool = False,
+) -> Comparison:
+    """Compare two or more results.
+
+    Args:
+        sources: results, their files, or folders of them.
+        baseline: one of the results, its path or its name; ``None`` for the first.
+        ks: values of k for pass@k. The verdict is on the first.
+        force: compare results that are not comparable; the comparison then says so.
+
+    Raises:
+        UserError: a file is no result, there are fewer than two, or they are not comparable.
+    """
+    results, notes = load_results(sources)
+    if len(results) < 2:
+        found = f"only {quote_path(results[0].path)}" if results else "no result"
+        raise ResultFileError(f"{found} to compare; name two result files or more, or a folder of them")
+    if isinstance(baseline, Result):
+        baseline = _name_of(baseline, results)
+    comparison = side_by_side(
+        results, baseline=None if baseline is None else os.fspath(baseline), ks=ks, metrics=metrics, force=force
+    )
+    return replace(comparison, remarks=(*notes, *comparison.remarks))
+
+
+def side_by_side(
+    results: Sequence[Result],
+    *,
+    baseline: str | None = None,
+    ks: Sequence[int] | None = None,
+    metrics: Sequence[Metric] = (),
+    force: bool = False,
+) -> Comparison:
+    """Like `compare`, for a report: a single result will do, and `ks` defaults to those that all results have."""
+    if not results:
+        raise ResultFileError("no result to show; name a result file, or a folder of them")
+    results = with_names(results)
+    ks = _common_ks(results) if ks is None else ks
+    base = results[0].name if baseline is None else _find_baseline(baseline, results)
+    against = obstacles(results)
+    if against and not force:
+        more = [f"and {len(against) - _SHOWN_OBSTACLES} more"] if len(against) > _SHOWN_OBSTACLES else []
+        reasons = "; ".join([*against[:_SHOWN_OBSTACLES], *more])
+        raise ResultFileError(f"not comparable: {reasons}; --force compares them all the same")
+    _check_ks(results, ks)
+    return build_comparison(results, base, ks, metrics, against)
+
+
+def _common_ks(results: Sequence[Result]) -> tuple[int, ...]:
+    """Every k for which all results have pass@k; 1 if there is none."""
+    defined = ({k for k, value in result.pass_at_k.items() if value is not None} for result in results)
+    return tuple(sorted(set.intersection(*defined))) or (1,)
+
+
+def _check_ks(results: Sequence[Result], ks: Sequence[int]) -> None:
+    """The first k decides which result is better, so every problem needs that many samples."""
+    if not ks or min(ks) < 1:
+        raise UserError("--k needs at least one number, and k starts at 1")
+    k = ks[0]
+    for result in results:
+        for name, problem in (result.problems or {}).items():
+            if problem.n < k:
+                raise ResultFileError(
+                    f"{quote_path(result.path)}: pass@{k} needs {k} samples of every problem, and {quote(name)} has "
+                    f"{problem.n}; put another k first in --k, or run it with more --samples"
+                )
+
+
+def _name_of(wanted: Result, results: Sequence[Result]) -> str:
+    """The name that `wanted` has among `results`. Naming copies a result, but not its fields."""
+    for result in results:
+        if result.pass_at_k is wanted.pass_at_k:
+            return result.name
+    if wanted.path:
+        return wanted.path
+    raise UserError("the baseline is not one of the results to compare")
+
+
+def _find_baseline(wanted: str, results: Sequence[Result]) -> str:
+    """The name of the one result that `wanted` refers to: by its path, its name in the table, or its file name."""
+    names = [result.name for result in results]
+    paths, stems = [os.path.realpath(result.path) for result in results], [stem(result.path) for result in results]
+    for typed, candidates in ((os.path.realpath(wanted), paths), (wanted, names), (stem(wanted), stems)):
+        if candidates.count(typed) == 1:
+            return names[candidates.index(typed)]
+    near = closest(wanted, names)
+    advice = f"did you mean {quote_path(near)}?" if near is not None else f"there are {', '.join(names)}"
+    raise UserError(f"--baseline {quote_path(wanted)}: none of these results; {advice}")
