@@ -1,0 +1,103 @@
+"""How models mark the thinking before their answer: one table, made from their chat templates.
+
+Engines use it to keep the marks when they decode, to count thinking and to end it. `verifiers.extract` uses it to judge
+the answer and not a draft. The functions here look at thinking that begins a text, as chat templates have it.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class Marks:
+    """The text that starts a model's thinking, and the text after which its answer follows."""
+
+    start: str
+    end: str
+    # If thinking is a message of its own: the end of that message and the header of the next, up to `end`.
+    between: str = ""
+
+    @property
+    def closing(self) -> str:
+        """The text to insert so that the model stops thinking and answers."""
+        return f"\n{self.end}\n\n" if self is THINK else self.between + self.end
+
+
+THINK = Marks("<think>", "</think>")  # Qwen, DeepSeek, GLM, Kimi K2, MiniMax M2, Nemotron and most others
+HARMONY = Marks("<|channel|>analysis<|message|>", "<|channel|>final<|message|>", "<|end|><|start|>assistant")  # gpt-oss
+MARKS = (
+    THINK,
+    HARMONY,
+    Marks("<|channel>thought", "<channel|>"),  # Gemma 4
+    Marks("[THINK]", "[/THINK]"),  # Magistral, Ministral
+    Marks("<seed:think>", "</seed:think>"),  # Seed
+    Marks("<mm:think>", "</mm:think>"),  # MiniMax M3
+    Marks("<|START_THINKING|>", "<|END_THINKING|>"),  # Cohere
+    Marks("<|open|>think<|sep|>", "<|close|>think<|sep|>"),  # Kimi K3
+    Marks("\u25c1think\u25b7", "\u25c1/think\u25b7"),  # Kimi VL
+    Marks("<think:opensource>", "</think:opensource>"),  # Hunyuan 3
+    *(Marks(f"<ifm|{name}>", f"</ifm|{name}>") for name in ("think", "think_fast", "think_faster")),  # K2 Horizon
+    Marks("<|inner_prefix|>", "<|inner_suffix|>"),  # Apertus
+    Marks("<|think|>", "<|content|>", "<|end|><|begin|>assistant"),  # Solar Open
+    Marks("<|content_thinking|>", "<|content_text|>", "<|end_message|><|message_model|>"),  # Inkling
+    Marks("to=self<|message|>", "to=user<|message|>", "<|eom|><|start|>assistant "),  # Muse
+    Marks("Here are my reasoning steps:", "[BEGIN FINAL RESPONSE]"),  # Apriel
+    # Tags that a system prompt or a training set asks for.
+    Marks("<|begin_of_thought|>", "<|end_of_thought|>"),
+    *(Marks(f"<{name}>", f"</{name}>") for name in ("thinking", "thought", "reasoning")),
+)
+# What is left of HARMONY and of Muse's marks if a text was decoded without special tokens. These are ordinary words, so
+# they count only at the very start of a text, and only if the next word follows without a blank.
+WITHOUT_TOKENS = (Marks("analysis", "assistantfinal"), Marks("to=self", "assistant to=user"))
+
+_BY_START = {marks.start: marks for marks in (*MARKS, *WITHOUT_TOKENS)}
+_START = re.compile(
+    r"\s*+(?:<\|start\|>|<\|begin\|>|<\|message_model\|>)?(?:assistant ?)?"
+    rf"(?:(?P<marked>{'|'.join(re.escape(marks.start) for marks in MARKS)})|(?P<word>analysis|to=self))"
+)
+_CONTINUES_AS_CODE = re.compile(r"[a-z_\d\s:,;]|\w*+\s*+(?:[=(\[]|\.\w|\Z)")  # analysisResult = …
+_TOKEN = re.compile(r"<[^<>]+>|\[[^\[\]]+\]|\u25c1[^\u25b7]+\u25b7")
+_TOKENS = frozenset(token for marks in MARKS for token in _TOKEN.findall(marks.start + marks.between + marks.end))
+
+
+def is_mark(token: str) -> bool:
+    """Whether a special token is part of some model's marks, so that decoding has to keep it."""
+    return token in _TOKENS
+
+
+def opened_by(prompt: str) -> str:
+    """The end of a rendered prompt from the mark on with which the chat template opened the thinking; else ``""``."""
+    stripped = prompt.rstrip()
+    return next((prompt[len(stripped) - len(m.start) :] for m in MARKS if stripped.endswith(m.start)), "")
+
+
+def marks_of(text: str) -> Marks | None:
+    """The marks of the thinking with which a text begins; ``None`` if it begins otherwise."""
+    found = _START.match(text)
+    if found is None:
+        return None
+    marks = _BY_START[found["marked"] or found["word"]]
+    if found["word"] and _CONTINUES_AS_CODE.match(text, found.end()) and marks.end not in text:
+        return None
+    return marks
+
+
+def answer_start(text: str) -> int | None:
+    """Where the answer starts: after the thinking, at 0 without any, and ``None`` if the thinking has not ended."""
+    marks = marks_of(text)
+    if marks is None:
+        return 0
+    end = text.find(marks.end)
+    return None if end < 0 else end + len(marks.end)
+
+
+def thinks(text: str) -> bool:
+    """Whether a text begins with thinking, finished or not."""
+    return marks_of(text) is not None
+
+
+def is_thinking_still(text: str) -> bool:
+    """Whether a text begins with thinking that has not ended."""
+    return answer_start(text) is None
