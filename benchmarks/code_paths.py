@@ -22,8 +22,8 @@ from types import FrameType
 from machine import measured_on
 
 import halo_forge
-from halo_forge.benchmark import judge
 from halo_forge.cli.main import main as command_line
+from halo_forge.verifiers.verdict import judge
 
 SOURCE = str(Path(halo_forge.__file__).parent)
 PROBLEM = {"id": "add", "prompt": "Write add(a, b).", "language": "python", "tests": "assert add(1, 2) == 3"}

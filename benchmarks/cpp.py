@@ -32,7 +32,6 @@ from pathlib import Path
 from machine import measured_on
 from platformdirs import user_cache_path
 
-from halo_forge.benchmark import judge
 from halo_forge.problems import load_problems
 from halo_forge.sandbox.base import Command, Sandbox, Tier
 from halo_forge.sandbox.registry import open_sandbox
@@ -40,6 +39,7 @@ from halo_forge.types import Case, Execution, Language, Limits, Outcome, Problem
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.registry import open_verifier
 from halo_forge.verifiers.toolchain import Tool, version_of
+from halo_forge.verifiers.verdict import judge
 
 PROGRAMS, WORKERS, BROKEN_EVERY = 120, 2, 5
 GOALS = {Language.CPP: (3.0, 2.0), Language.C: (1.0, 1.0)}  # cached, from an empty cache

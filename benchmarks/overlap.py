@@ -26,10 +26,11 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
 from machine import measured_on
 
-from halo_forge.benchmark import Pipeline, default_workers, generate_missing
+from halo_forge.judge.client import default_workers
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.openai.address import parse_address
 from halo_forge.models.openai.sampler import OpenAISampler
+from halo_forge.runs.pipeline import Pipeline, generate_missing
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.store import GeneratedSample, RunStore, Times
 from halo_forge.types import Case, Language, Limits, Problem, Sample, Verdict

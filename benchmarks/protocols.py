@@ -29,7 +29,6 @@ from typing import Any
 from machine import measured_on
 from transformers import AutoTokenizer
 
-from halo_forge.benchmark import judge
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import load_problems
@@ -41,6 +40,7 @@ from halo_forge.types import Problem, PromptStyle, Sample, SampleForm
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.protocol import ProtocolVerifier
 from halo_forge.verifiers.registry import open_verifier
+from halo_forge.verifiers.verdict import judge
 
 REPLAYS = {"evalplus": "replay_evalplus.py", "lm-eval": "replay_lm_eval.py"}
 SHOWN = 5

@@ -27,7 +27,7 @@ from datetime import date
 from pathlib import Path
 
 from halo_forge import __version__
-from halo_forge.benchmark import default_workers
+from halo_forge.judge.client import default_workers
 from halo_forge.metrics import g_pass_at_k, mean_of, mean_pass_at_k, mean_rate, pass_hat_k
 
 METRICS_SAMPLES = 1_000_000

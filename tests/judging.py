@@ -31,7 +31,6 @@ from typing import Any
 
 import pytest
 
-from halo_forge.benchmark import judge
 from halo_forge.sandbox.base import Sandbox
 from halo_forge.types import (
     Case,
@@ -47,6 +46,7 @@ from halo_forge.types import (
 )
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.registry import TOOLCHAINS, open_verifier
+from halo_forge.verifiers.verdict import judge
 
 
 @dataclass(frozen=True)

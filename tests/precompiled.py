@@ -8,13 +8,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from halo_forge.benchmark import judge
 from halo_forge.sandbox.base import Command, Sandbox, Tier
 from halo_forge.types import Execution, Language, Limits, Problem, Sample, SampleForm, Verdict
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.caches import HeaderCache
 from halo_forge.verifiers.compiled import CompiledVerifier
 from halo_forge.verifiers.registry import TOOLCHAINS
+from halo_forge.verifiers.verdict import judge
 
 BLOCKS = {
     Language.CPP: (

@@ -25,9 +25,9 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any
 
-from halo_forge.benchmark import default_workers
 from halo_forge.errors import JudgeError, UserError, quote
 from halo_forge.judge import Judge
+from halo_forge.judge.client import default_workers
 from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
 from halo_forge.problems.tables import without_null
 from halo_forge.types import JSONObject, Outcome, Verdict

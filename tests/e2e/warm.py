@@ -20,7 +20,7 @@ from pathlib import Path
 
 _MODULES = (
     "halo_forge.cli.benchmark_run", "halo_forge.cli.benchmark_score", "halo_forge.cli.comparing",
-    "halo_forge.cli.datasets", "halo_forge.cli.sample_file", "halo_forge.models.scripted",
+    "halo_forge.cli.datasets", "halo_forge.runs.sample_file", "halo_forge.models.scripted",
     "halo_forge.report.comparison_terminal", "halo_forge.report.html", "halo_forge.verifiers.registry",
     "scipy.stats",
 )  # fmt: skip

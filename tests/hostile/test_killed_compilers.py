@@ -16,10 +16,10 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.benchmark import judge
 from halo_forge.sandbox import proc
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.registry import TOOLCHAINS
+from halo_forge.verifiers.verdict import judge
 from judging import Judges
 from patience import LONG_S
 

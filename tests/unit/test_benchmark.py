@@ -9,12 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.benchmark import Pipeline, generate_missing, judge, missing_requests
 from halo_forge.errors import Cancelled, EngineError, JudgeError, StoreError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
 from halo_forge.models.scripted import ScriptedSampler
+from halo_forge.runs.pipeline import Pipeline, generate_missing, missing_requests
 from halo_forge.store import GeneratedSample, RunStore, Times
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
+from halo_forge.verifiers.verdict import judge
 from patience import SOON_S
 
 PROBLEMS = tuple(Problem(f"p{n}", "say it", Language.PYTHON) for n in range(5))

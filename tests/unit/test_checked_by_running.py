@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from halo_forge.benchmark import judge
 from halo_forge.errors import ToolchainError
 from halo_forge.sandbox.base import Sandbox
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.registry import open_verifier
+from halo_forge.verifiers.verdict import judge
 from precompiled import Recording
 
 BY_CASES = Problem("p", "", Language.JAVASCRIPT, cases=(Case("", "1\n"), Case("", "1\n")))

@@ -20,8 +20,8 @@ import json, re, sys, threading
 from itertools import islice
 from pathlib import Path
 
-from halo_forge.benchmark import Pipeline
-from halo_forge.cli.sample_file import CountedSamples
+from halo_forge.runs.pipeline import Pipeline
+from halo_forge.runs.sample_file import CountedSamples
 from halo_forge.cli.progress import Counts
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.samples import read_samples

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.benchmark import Pipeline
 from halo_forge.errors import JudgeError
+from halo_forge.runs.pipeline import Pipeline
 from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times
 from halo_forge.types import CustomTest, Language, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.verifiers.extract import program_digest

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from halo_forge.benchmark import judge
 from halo_forge.problems import load_problems
 from halo_forge.types import Limits, Outcome, Problem, Sample, Verdict
+from halo_forge.verifiers.verdict import judge
 from judging import Judges
 
 ADD = "a, b = map(int, input().split())\n"

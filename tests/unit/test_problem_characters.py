@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from halo_forge.benchmark import judge
 from halo_forge.problems import load_problems
 from halo_forge.problems.base import escape_invalid_characters
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample, SampleForm
+from halo_forge.verifiers.verdict import judge
 from judging import Judges, missing_tools
 
 GOOD: dict[str, Any] = {"id": "good", "prompt": "p", "language": "python", "tests": "assert f() == 1\n"}

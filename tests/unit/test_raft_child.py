@@ -131,7 +131,7 @@ def test_a_cancel_interrupts_once_and_waits(tmp_path: Path) -> None:
 IMPORTING = """
 while signal.SIGINT not in signal.sigpending():
     time.sleep(0.02)
-from halo_forge.cli.app import stoppable
+from halo_forge.cli.terminal import stoppable
 with stoppable() as cancel:
     print('stopped' if cancel.wait(60) else 'never told', file=open(sys.argv[1], 'w'))
 """

@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 
 from halo_forge import rewards
-from halo_forge.benchmark import default_workers
 from halo_forge.errors import JudgeError, UserError
+from halo_forge.judge.client import default_workers
 from halo_forge.problems import load_problems
 from halo_forge.raft.split import split
 from halo_forge.rewards import async_code_reward, code_reward, compute_score, custom_rm, reward_func

@@ -1,4 +1,4 @@
-"""The commands of ``halo-forge``, terminal output and Ctrl-C.
+"""The commands of ``halo-forge``.
 
 This is the one place that turns errors into a one-line message and an exit status.
 """
@@ -7,28 +7,17 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import functools
 import os
-import shlex
-import shutil
-import signal
 import sys
-import threading
-from collections.abc import Iterator, Mapping
-from pathlib import Path
-from types import FrameType
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from halo_forge import __version__
 from halo_forge.cli import STOPPED
+from halo_forge.cli.terminal import err
 from halo_forge.cli.verbs import benchmark, serve, tools, training
 from halo_forge.errors import Cancelled, HaloForgeError, UserError
-
-if TYPE_CHECKING:
-    from rich.console import Console
-
 
 USERS_MISTAKE, NOT_DONE = 2, 3
 _STDOUT = 1
@@ -116,97 +105,3 @@ def _complain(text: str, status: int) -> int:
         err().print("error: ", end="", style="bold red")
         err().print(" ".join(text.split()), markup=False, soft_wrap=True)
     return status
-
-
-@functools.cache
-def out() -> Console:
-    """The console for results, on standard output."""
-    from rich.console import Console
-
-    class Out(Console):
-        def on_broken_pipe(self) -> None:
-            """Raise the error, because `halo_forge.cli.app.run` handles it and exits with status 0."""
-            raise BrokenPipeError
-
-    return Out(highlight=False)
-
-
-@functools.cache
-def err() -> Console:
-    """The console for progress, notes and errors, on standard error."""
-    from rich.console import Console
-
-    return Console(stderr=True, highlight=False)
-
-
-def note(text: str) -> None:
-    """Print one line to standard error."""
-    err().print(text, markup=False, soft_wrap=True)
-
-
-_SHORT = {"--samples": "-n", "--output": "-o"}
-_NOT_REPEATED = ("--fresh", "--rejudge")  # in a repeated command, because they would discard its progress
-
-
-def program() -> str:
-    """The shell command that starts this program, which also works if its environment is not active."""
-    called = Path(sys.argv[0])
-    if called.name == "__main__.py":
-        return f"{shlex.quote(sys.executable)} -m halo_forge"
-    found = shutil.which(called.name)
-    is_found = found is not None and Path(found).resolve() == called.resolve()
-    return shlex.quote(called.name if is_found else str(called))
-
-
-def again(changes: Mapping[str, str | None]) -> str:
-    """The current command line with `changes` applied, quoted for a shell.
-
-    Args:
-        changes: the value of each option; ``None`` for a flag.
-    """
-    words = [word for word in sys.argv[1:] if word not in _NOT_REPEATED]
-    for option, value in changes.items():
-        words = [*_without(words, option), option, *([] if value is None else [value])]
-    return f"{program()} {shlex.join(words)}"
-
-
-def _without(words: list[str], option: str) -> list[str]:
-    """`words` without `option` and its value, however they are written."""
-    short = _SHORT.get(option)
-    remaining: list[str] = []
-    rest = iter(words)
-    for word in rest:
-        if word in (option, short):
-            next(rest, None)
-        elif not word.startswith(f"{option}=") and (short is None or not word.startswith(short)):
-            remaining.append(word)
-    return remaining
-
-
-_SIGNALS = (signal.SIGINT, signal.SIGTERM)
-_SHOW_CURSOR = b"\x1b[?25h\n"  # the progress display hid it
-
-
-@contextlib.contextmanager
-def stoppable() -> Iterator[threading.Event]:
-    """Yield an event that Ctrl-C or SIGTERM sets. A second signal ends the process at once.
-
-    A signal that was blocked until now is delivered too (see `raft.child`).
-    """
-    cancel = threading.Event()
-
-    def stop(_number: int, _frame: FrameType | None) -> None:
-        if cancel.is_set():
-            if sys.stderr.isatty():
-                os.write(2, _SHOW_CURSOR)
-            os._exit(STOPPED)
-        cancel.set()
-
-    before = {number: signal.signal(number, stop) for number in _SIGNALS}
-    held_back = signal.pthread_sigmask(signal.SIG_UNBLOCK, _SIGNALS)
-    try:
-        yield cancel
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, held_back)
-        for number, handler in before.items():
-            signal.signal(number, handler)

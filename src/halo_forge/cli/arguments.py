@@ -14,9 +14,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from halo_forge.cli.app import note
 from halo_forge.cli.options import SCRIPTED
 from halo_forge.cli.progress import download
+from halo_forge.cli.terminal import note
 from halo_forge.errors import ModelError, ProblemFileError, UserError, quote_path
 from halo_forge.models.base import FewShot, Sampler, SamplingSettings
 from halo_forge.models.built_in import BuiltInModel, cached, fetch

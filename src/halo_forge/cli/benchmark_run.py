@@ -5,11 +5,10 @@ from __future__ import annotations
 from dataclasses import asdict, replace
 from functools import partial
 
-from halo_forge.benchmark import generate_missing
 from halo_forge.cli import arguments, config
 from halo_forge.cli import judging as judges
-from halo_forge.cli.app import again, note, stoppable
 from halo_forge.cli.progress import Counts
+from halo_forge.cli.terminal import again, note, stoppable
 from halo_forge.cli.verbs.benchmark import RunOptions
 from halo_forge.errors import Cancelled, UserError
 from halo_forge.models.base import SamplingSettings, omitted_settings, runs_on_this_cpu
@@ -18,6 +17,7 @@ from halo_forge.problems import ProblemSet
 from halo_forge.protocols import find_protocol
 from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.results.summary import summarize
+from halo_forge.runs.pipeline import generate_missing
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.types import PromptStyle, SamplingOverrides
 

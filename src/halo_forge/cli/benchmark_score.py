@@ -8,9 +8,8 @@ from pathlib import Path
 
 from halo_forge.cli import arguments, config
 from halo_forge.cli import judging as judges
-from halo_forge.cli.app import note, stoppable
 from halo_forge.cli.progress import Counts
-from halo_forge.cli.sample_file import CountedSamples, changed_sample
+from halo_forge.cli.terminal import note, stoppable
 from halo_forge.cli.verbs.benchmark import ScoreOptions
 from halo_forge.errors import Cancelled, SampleFileError, UserError
 from halo_forge.problems import load_problems
@@ -19,6 +18,7 @@ from halo_forge.problems.files import stem
 from halo_forge.problems.samples import raw_samples, read_samples
 from halo_forge.protocols import find_protocol
 from halo_forge.results.summary import summarize
+from halo_forge.runs.sample_file import CountedSamples, changed_sample
 from halo_forge.store import GeneratedSample, RunFiles, RunStore, Scope, Times
 from halo_forge.store.identity import read_identity
 from halo_forge.types import JSONObject

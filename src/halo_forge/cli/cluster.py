@@ -6,7 +6,7 @@ from collections import Counter
 
 from rich.markup import escape
 
-from halo_forge.cli.app import out
+from halo_forge.cli.terminal import out
 from halo_forge.cluster.connect import import_ray_nodes
 from halo_forge.cluster.node import Installation, NodeReport, installed_version, report
 from halo_forge.report.terminal import plain_table

@@ -6,10 +6,10 @@ import json
 from collections.abc import Sequence
 from pathlib import Path
 
-from halo_forge.cli.app import err, note, out
 from halo_forge.cli.arguments import checked_folder, checked_page, file_or_in_folder, write_file
 from halo_forge.cli.config import ks_as_given, parse_metrics
 from halo_forge.cli.reporting import files_of, load, write_reports
+from halo_forge.cli.terminal import err, note, out
 from halo_forge.cli.verbs.benchmark import CompareOptions
 from halo_forge.comparison import Comparison, compare
 from halo_forge.errors import StoreError, UserError, quote_path

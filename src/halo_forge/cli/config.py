@@ -19,9 +19,9 @@ from dataclasses import asdict, dataclass, replace
 from importlib.util import find_spec
 from typing import Any
 
-from halo_forge.benchmark import default_workers
-from halo_forge.cli.app import note
+from halo_forge.cli.terminal import note
 from halo_forge.errors import StoreError, UserError, pip_install
+from halo_forge.judge.client import default_workers
 from halo_forge.models.base import SamplingSettings
 from halo_forge.optional_metrics import Metric
 from halo_forge.problems import load_problems

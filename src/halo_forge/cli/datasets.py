@@ -6,16 +6,16 @@ import json
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
-from halo_forge.benchmark import judge
-from halo_forge.cli.app import err, note, out, stoppable
 from halo_forge.cli.config import check_workers
 from halo_forge.cli.judging import NOT_ALL_JUDGED, open_judging
+from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.verbs.tools import CheckOptions
 from halo_forge.errors import UserError
 from halo_forge.problems import load_problems, problem_set_names
 from halo_forge.problems.benchmarks import BENCHMARKS
 from halo_forge.report.terminal import plain_table
 from halo_forge.types import Outcome, Sample
+from halo_forge.verifiers.verdict import judge
 
 _SHOWN = 200  # characters of a prompt, at most
 _LEAST_PROMPT = 20

@@ -14,11 +14,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halo_forge import __version__
-from halo_forge.benchmark import Pipeline
 from halo_forge.cli import STOPPED, progress
-from halo_forge.cli.app import again, err, note, out, program
 from halo_forge.cli.config import check_limits, check_workers, parse_flags
 from halo_forge.cli.progress import Counts
+from halo_forge.cli.terminal import again, err, note, out, program
 from halo_forge.cli.verbs.benchmark import MergeOptions, RunOptions, ScoreOptions
 from halo_forge.cli.verbs.tools import CheckOptions
 from halo_forge.cli.verbs.training import RaftOptions
@@ -30,6 +29,7 @@ from halo_forge.problems.jsonl import to_stored
 from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.report.terminal import next_steps, render
 from halo_forge.result import Result
+from halo_forge.runs.pipeline import Pipeline
 from halo_forge.sandbox.registry import FairSandbox, open_sandbox
 from halo_forge.store import GeneratedSample, RunFiles, RunStore, Scope
 from halo_forge.types import JSONObject, Outcome, Sample, TestStyle

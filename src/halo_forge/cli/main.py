@@ -28,7 +28,7 @@ def main() -> None:
 def _stop(_number: int, _frame: object) -> None:
     """End the process at once. `KeyboardInterrupt` would make libraries that are being imported print a traceback.
 
-    Commands that have to save their work replace this handler (`halo_forge.cli.app.stoppable`).
+    Commands that have to save their work replace this handler (`halo_forge.cli.terminal.stoppable`).
     """
     os._exit(STOPPED)
 

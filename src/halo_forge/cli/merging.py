@@ -12,7 +12,7 @@ from typing import Any
 
 from halo_forge.cli import arguments, config, reporting
 from halo_forge.cli import judging as judges
-from halo_forge.cli.app import note
+from halo_forge.cli.terminal import note
 from halo_forge.cli.verbs.benchmark import MergeOptions
 from halo_forge.errors import ProblemFileError, ResultFileError, quote_path
 from halo_forge.optional_metrics import Metric

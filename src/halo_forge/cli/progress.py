@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from halo_forge.cli.app import err, note
+from halo_forge.cli.terminal import err, note
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.report.terminal import OUTCOME_STYLES, format_interval, format_percent, format_seconds, pluralise
 from halo_forge.store import Scope
@@ -198,7 +198,7 @@ class InterimResults:
 
 @dataclass(slots=True)
 class Counts:
-    """A `halo_forge.benchmark.Listener` that counts.
+    """A `halo_forge.runs.pipeline.Listener` that counts.
 
     Attributes:
         total: samples that the run will have when it is complete.

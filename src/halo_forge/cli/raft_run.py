@@ -8,11 +8,11 @@ from functools import cache, partial
 from pathlib import Path
 
 from halo_forge.cli import training
-from halo_forge.cli.app import note, out, stoppable
 from halo_forge.cli.arguments import checked_page, trainable
 from halo_forge.cli.config import check_engine_options, check_sampling, check_trackers, check_workers, safe_name
 from halo_forge.cli.judging import open_judging
 from halo_forge.cli.reporting import files_of_run, track_raft, write_raft_page
+from halo_forge.cli.terminal import note, out, stoppable
 from halo_forge.cli.training import check_export, export
 from halo_forge.cli.verbs.training import FullOptions, RaftOptions, RaftTrainOptions
 from halo_forge.errors import PhaseFailed, UserError

@@ -10,9 +10,9 @@ import threading
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from halo_forge.cli.app import err, note
 from halo_forge.cli.arguments import checked_folder, checked_page, write_file
 from halo_forge.cli.config import ks_as_given
+from halo_forge.cli.terminal import err, note
 from halo_forge.cli.verbs.benchmark import ReportOptions
 from halo_forge.comparison import side_by_side
 from halo_forge.comparison.types import Comparison

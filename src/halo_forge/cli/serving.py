@@ -7,8 +7,8 @@ from contextlib import closing
 from ipaddress import ip_address
 
 from halo_forge.cli import STOPPED
-from halo_forge.cli.app import note, stoppable
 from halo_forge.cli.config import check_workers
+from halo_forge.cli.terminal import note, stoppable
 from halo_forge.cli.verbs.serve import ServeOptions
 from halo_forge.errors import UserError, pip_install, quote
 from halo_forge.judge import Judge

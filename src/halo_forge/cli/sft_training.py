@@ -12,8 +12,8 @@ from pathlib import Path
 from halo_forge import __version__
 from halo_forge.cache import file_sha256
 from halo_forge.cli import training
-from halo_forge.cli.app import note, out, stoppable
 from halo_forge.cli.arguments import trainable
+from halo_forge.cli.terminal import note, out, stoppable
 from halo_forge.cli.verbs.training import SftOptions
 from halo_forge.errors import StoreError, UserError
 from halo_forge.models.base import SamplingSettings

@@ -13,10 +13,10 @@ from importlib.metadata import version
 from rich.markup import escape
 
 from halo_forge import __version__
-from halo_forge.benchmark import default_workers
-from halo_forge.cli.app import out
+from halo_forge.cli.terminal import out
 from halo_forge.cli.verbs.benchmark import FIRST_RUN
 from halo_forge.errors import SandboxError, ToolchainError, pip_install
+from halo_forge.judge.client import default_workers
 from halo_forge.models.built_in import MODELS, cached
 from halo_forge.models.registry import EXTRAS, missing_for
 from halo_forge.raft.phases import missing_packages

@@ -6,7 +6,7 @@ import time
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 
-from halo_forge.cli.app import err, note
+from halo_forge.cli.terminal import err, note
 from halo_forge.cli.verbs.training import RaftOptions, SftOptions
 from halo_forge.errors import UserError
 from halo_forge.hardware.sampler import find_devices, measure

@@ -14,13 +14,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from halo_forge import __version__
-from halo_forge.benchmark import judge
 from halo_forge.errors import HaloForgeError, ToolchainError
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.types import Language, Limits, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.interpreter import find_interpreter
 from halo_forge.verifiers.registry import AUTO, default_judges, open_verifier
+from halo_forge.verifiers.verdict import judge
 
 
 @dataclass(frozen=True, slots=True)

@@ -74,7 +74,7 @@ models = typer.Typer(no_args_is_help=True, help="See and fetch models.")
 @models.command("list")
 def list_models() -> None:
     """List the built-in and the cached models, and where they are."""
-    from halo_forge.cli.app import out
+    from halo_forge.cli.terminal import out
     from halo_forge.models import hub
     from halo_forge.models.built_in import MODELS, cached
     from halo_forge.report.terminal import plain_table
@@ -98,8 +98,8 @@ def list_models() -> None:
 @models.command()
 def pull(name: Annotated[str, typer.Argument(metavar="MODEL", help="A built-in one, or a hub id.")]) -> None:
     """Fetch a built-in model, or one from the hub."""
-    from halo_forge.cli.app import out, stoppable
     from halo_forge.cli.arguments import pulled
+    from halo_forge.cli.terminal import out, stoppable
     from halo_forge.errors import UserError
     from halo_forge.models import hub
     from halo_forge.models.built_in import MODELS

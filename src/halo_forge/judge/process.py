@@ -14,14 +14,15 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from multiprocessing.connection import Connection, wait
 
-from halo_forge.benchmark import default_workers, judge
 from halo_forge.errors import Cancelled, HaloForgeError
+from halo_forge.judge.client import default_workers
 from halo_forge.sandbox.base import ThreadCancel
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.types import Language, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.interpreter import find_interpreter
 from halo_forge.verifiers.registry import open_verifier
+from halo_forge.verifiers.verdict import judge
 
 _END_TIMEOUT_S = 1.0  # for running programs to be killed at the end
 

@@ -2,7 +2,7 @@
 
 ``Judge()(answer, tests="assert add(1, 2) == 3").passed`` says whether an answer is right.
 
-Answers are judged in a process of its own (`halo_forge.judging_process`), which is started when it is first needed.
+Answers are judged in a process of its own (`halo_forge.judge.process`), which is started when it is first needed.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typing import Any
 from weakref import WeakSet
 
 from halo_forge.errors import UserError, quote
-from halo_forge.judging_client import JudgingClient, no_verdict
+from halo_forge.judge.client import JudgingClient, no_verdict
 from halo_forge.problems.base import UnknownKeys, read_problem
 from halo_forge.problems.files import Record, Source
 from halo_forge.problems.jsonl import FORMAT

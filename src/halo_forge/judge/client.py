@@ -1,4 +1,4 @@
-"""The caller's side of a judging process (`halo_forge.judging_process`).
+"""The caller's side of a judging process (`halo_forge.judge.process`).
 
 One thread sends answers and another one receives verdicts, so that no caller ever waits for the process, whatever state
 it is in. If the process ends, open answers get no verdict. It is not started again here.
@@ -22,6 +22,11 @@ from halo_forge.types import Language, Limits, Outcome, Problem, Sample, Verdict
 IDLE_S = 300.0  # without any answer, after which the process ends
 _END_TIMEOUT_S = 10.0  # for the process to end when it is told to
 Settings = tuple[int | None, Limits, str | None]  # workers, limits, Python environment
+
+
+def default_workers() -> int:
+    """The number of processors that this process may use."""
+    return len(os.sched_getaffinity(0))
 
 
 def no_verdict(problem_id: str, why: str) -> Verdict:
@@ -54,7 +59,7 @@ class JudgingClient:
         fds = (its_connection.fileno(), caller)
         try:
             self._process = subprocess.Popen(
-                [sys.executable, "-P", "-m", "halo_forge.judging_process", *map(str, fds)], pass_fds=fds,
+                [sys.executable, "-P", "-m", "halo_forge.judge.process", *map(str, fds)], pass_fds=fds,
                 stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, start_new_session=True,  # Ctrl-C is for the caller
             )  # fmt: skip
         finally:

@@ -1,0 +1,1 @@
+"""A run, from its settings to its result. Nothing here prints, or knows of the command line."""

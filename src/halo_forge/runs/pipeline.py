@@ -1,0 +1,210 @@
+"""Runs generation and judging at the same time. All concurrency of a run is in this module.
+
+One thread generates and several threads judge. A bounded queue connects them, so that programs are compiled and run
+while the next ones are still being generated. Every text and every verdict is stored immediately.
+
+Identical programs for the same problem are judged once. Later samples with that program take the stored verdict, even
+if it is from an earlier session. A judge error is not a verdict, so the next sample with that program is judged itself.
+
+Limits: sampling, judging and showing progress are left to the objects that the caller passes in.
+"""
+
+from __future__ import annotations
+
+import logging
+import queue
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import nullcontext, suppress
+from dataclasses import dataclass, field, replace
+from itertools import groupby
+from typing import Protocol
+from weakref import WeakValueDictionary
+
+from halo_forge.errors import Cancelled, EngineError, HaloForgeError
+from halo_forge.models.base import GenerationRequest, Sampler
+from halo_forge.store import GeneratedSample, RunStore, Times
+from halo_forge.types import Problem, Sample, Verdict
+from halo_forge.verifiers.base import Verifier
+from halo_forge.verifiers.verdict import judge
+
+_log = logging.getLogger(__name__)
+
+_QUEUE_SIZE = 256  # generated samples that may wait in memory; their texts are short
+_POLL_S = 0.1  # how soon a thread notices that the run was cancelled
+
+
+class Listener(Protocol):
+    """Receives progress events. Called from several threads, so it has to be fast and thread-safe."""
+
+    def generated(self, sample: Sample) -> None:
+        """A model finished a sample."""
+
+    def judged(self, sample: Sample, verdict: Verdict) -> None:
+        """A verdict was reached and stored."""
+
+
+@dataclass(slots=True)
+class Pipeline:
+    """Judges samples, and generates new ones at the same time. Each object runs once.
+
+    Attributes:
+        workers: how many samples are judged at once.
+        cancel: set by the caller to stop the run; `run` then raises `Cancelled`.
+        digest: identifies identical programs, see `program_digest`. Without it every sample is judged.
+    """
+
+    verifier: Verifier
+    problems: dict[str, Problem]
+    store: RunStore
+    listener: Listener
+    workers: int
+    cancel: threading.Event
+    digest: Callable[[Problem, Sample], str | None] | None = None
+    _backlog: Iterator[GeneratedSample] = field(default_factory=lambda: iter(()), init=False)
+    _queue: queue.Queue[GeneratedSample] = field(default_factory=lambda: queue.Queue(_QUEUE_SIZE), init=False)
+    _generating: threading.Event = field(default_factory=threading.Event, init=False)
+    _stop: threading.Event = field(default_factory=threading.Event, init=False)
+    _error: BaseException | None = field(default=None, init=False)
+    _lock: threading.Lock = field(default_factory=threading.Lock, init=False)
+    _program_locks: WeakValueDictionary[str, threading.Lock] = field(
+        default_factory=WeakValueDictionary, init=False
+    )  # a lock lasts while a thread uses it
+
+    def run(self, backlog: Iterable[GeneratedSample], generate: Callable[[], Iterator[Sample]] | None = None) -> None:
+        """Judge `backlog` and everything that `generate` yields. Returns when all samples are judged.
+
+        Raises:
+            Cancelled: `cancel` was set.
+            EngineError: generation failed. Everything generated before is judged.
+            StoreError: a result could not be stored.
+        """
+        self._backlog = iter(backlog)
+        threads = [threading.Thread(target=self._judge_all, daemon=True) for _ in range(self.workers)]
+        if generate is not None:
+            self._generating.set()
+            threads.append(threading.Thread(target=self._generate_all, args=(generate,), daemon=True))
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            while thread.is_alive():  # join() without a timeout would block signals
+                thread.join(_POLL_S)
+        if self._error is not None:
+            raise self._error
+        if self.cancel.is_set():
+            raise Cancelled("stopped")
+
+    def _stopped(self) -> bool:
+        return self._stop.is_set() or self.cancel.is_set()
+
+    def _fail(self, error: BaseException, *, abort: bool) -> None:
+        with self._lock:
+            self._error = self._error or error
+        if abort:
+            self._stop.set()
+
+    def _generate_all(self, generate: Callable[[], Iterator[Sample]]) -> None:
+        started = time.time()
+        try:
+            for sample in generate():
+                times = Times(generation_started_at=started, generated_at=time.time())
+                self.store.add_generated(sample, times)
+                self.listener.generated(sample)
+                if not self._put(GeneratedSample(sample, times)):
+                    return
+        except EngineError as error:
+            self._fail(error, abort=False)  # samples generated so far can still be judged
+        except BaseException as error:
+            self._fail(error, abort=True)
+        finally:
+            self._generating.clear()
+
+    def _put(self, generated: GeneratedSample) -> bool:
+        while not self._stopped():
+            with suppress(queue.Full):
+                self._queue.put(generated, timeout=_POLL_S)
+                return True
+        return False
+
+    def _take(self) -> GeneratedSample | None:
+        """The next sample to judge. New samples come first, so that the model never waits for the backlog."""
+        while not self._stopped():
+            still_generating = self._generating.is_set()  # read before the queue, so that the last sample is not missed
+            with suppress(queue.Empty):
+                return self._queue.get_nowait()
+            with self._lock:
+                waiting = next(self._backlog, None)
+            if waiting is not None:
+                return waiting
+            if not still_generating:
+                return None
+            with suppress(queue.Empty):
+                return self._queue.get(timeout=_POLL_S)
+        return None
+
+    def _judge_all(self) -> None:
+        try:
+            while (generated := self._take()) is not None:
+                self._judge(generated)
+        except Cancelled:
+            return
+        except BaseException as error:
+            self._fail(error, abort=True)
+
+    def _judge(self, generated: GeneratedSample) -> None:
+        sample = generated.sample
+        problem = self.problems[sample.problem_id]
+        program = self._digest(problem, sample)
+        with self._lock:
+            lock = nullcontext() if program is None else self._program_locks.setdefault(program, threading.Lock())
+        with lock:
+            started = time.time()
+            start_s = time.monotonic()
+            known = None if program is None else self.store.find_verdict(program)
+            if known is None:
+                verdict = replace(judge(self.verifier, problem, sample), program=program, same_as=None)
+            else:
+                wall_s = time.monotonic() - start_s
+                verdict = replace(known, index=sample.index, wall_s=wall_s, same_as=known.index)
+            times = replace(generated.times, judging_started_at=started, judged_at=time.time())
+            self.store.add_judged(sample, verdict, times)
+        self.listener.judged(sample, verdict)
+
+    def _digest(self, problem: Problem, sample: Sample) -> str | None:
+        try:
+            return None if self.digest is None else self.digest(problem, sample)
+        except Exception:  # a bug of ours; judging the sample will hit it too, and report it
+            _log.debug("no digest of %s #%d", problem.id, sample.index, exc_info=True)
+            return None
+
+
+def missing_requests(problems: Iterable[Problem], samples: int, store: RunStore) -> Iterator[GenerationRequest]:
+    """The samples that still have to be generated, as ranges of consecutive indices."""
+    for problem in problems:
+        # Waiting samples are checked first, because one that is judged meanwhile moves from there to the judged ones.
+        keys = ((problem.id, index) for index in range(samples))
+        missing = (key not in store.waiting_keys and key not in store.judged_keys for key in keys)
+        first = 0
+        for is_missing, group in groupby(missing):
+            count = len(list(group))
+            if is_missing:
+                yield GenerationRequest(problem, first, count)
+            first += count
+
+
+def generate_missing(
+    sampler: Sampler, problems: Iterable[Problem], samples: int, store: RunStore, cancel: threading.Event
+) -> Iterator[Sample]:
+    """Have `sampler` generate all missing samples.
+
+    Raises:
+        EngineError: the engine failed for good, whatever exception it raised.
+    """
+    try:
+        yield from sampler.generate(missing_requests(problems, samples, store), cancel)
+    except HaloForgeError:
+        raise
+    except Exception as error:  # may be any exception of the engine's code
+        _log.exception("engine %s failed", sampler.info.engine)
+        raise EngineError(f"engine {sampler.info.engine} failed: {type(error).__name__}: {error}") from error

@@ -1,0 +1,35 @@
+"""`judge`: calls a verifier, and makes sure that a failure of ours is never counted against the sample."""
+
+from __future__ import annotations
+
+import logging
+import os
+import traceback
+
+from halo_forge.errors import Cancelled, JudgeError
+from halo_forge.types import Outcome, Problem, Sample, Verdict
+from halo_forge.verifiers.base import Verifier
+
+_log = logging.getLogger(__name__)
+
+
+def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
+    """The verdict on one sample. An error on our side becomes `Outcome.JUDGE_ERROR`, never a failure of the sample.
+
+    Raises:
+        Cancelled: the run was cancelled during judging.
+    """
+    if problem.fault is not None:
+        return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=problem.fault)
+    try:
+        return verifier.verify(problem, sample)
+    except Cancelled:
+        raise
+    except JudgeError as error:
+        why = str(error)
+    except BaseException as error:  # may come from a plug-in, even as sys.exit(), or from a bug of ours
+        _log.debug("verifier %s failed on %s #%d", verifier.name, problem.id, sample.index, exc_info=True)
+        frame = traceback.extract_tb(error.__traceback__)[-1]
+        place = f"{os.path.basename(frame.filename)}:{frame.lineno}"
+        why = f"{type(error).__name__}: {error} ({place})"
+    return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=why)
