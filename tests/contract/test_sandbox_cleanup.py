@@ -39,7 +39,7 @@ __all__ = ["box", "fair_box", "other_processes", "shared"]  # fixtures
 
 def guards() -> list[int]:
     """Those of them that stand by for a sandbox."""
-    return [pid for pid in children() if b"sweep.py" in Path(f"/proc/{pid}/cmdline").read_bytes()]
+    return [pid for pid in children() if b"sandbox.sweep" in Path(f"/proc/{pid}/cmdline").read_bytes()]
 
 
 @pytest.fixture(params=EVERY_KIND)

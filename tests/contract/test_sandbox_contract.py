@@ -77,8 +77,24 @@ def test_much_input_comes_back_whole(box: Box) -> None:
     assert box.sh("cat", stdin=content).stdout == content
 
 
-def test_standard_input_is_a_pipe_that_ends(box: Box) -> None:
-    assert box.sh("test -p /dev/stdin && cat && echo end").stdout == b"end\n"
+def test_standard_input_is_a_file_even_if_it_is_empty(box: Box) -> None:
+    assert box.sh("test -f /dev/stdin && cat && echo end").stdout == b"end\n"
+
+
+@needs_python
+def test_standard_input_has_a_size_and_can_be_mapped_and_read_again(box: Box) -> None:
+    source = (
+        "import mmap, os\nsize = os.fstat(0).st_size\nwhole = os.read(0, size)\nos.lseek(0, 0, os.SEEK_SET)\n"
+        "maps = [mmap.mmap(0, 0, access=access)[:] for access in (mmap.ACCESS_READ, mmap.ACCESS_COPY)]\n"
+        "print(size, len(whole), [whole, whole] == maps, whole == os.read(0, size))"
+    )
+    execution = box.python(source, stdin=random.Random(3).randbytes(3_000_000))
+    assert (execution.stdout, execution.stderr) == (b"3000000 3000000 True True\n", b"")
+
+
+def test_standard_input_can_not_be_changed(box: Box) -> None:
+    script = "echo a >&0; echo b >>/dev/stdin; echo c 1<>/dev/stdin; truncate -s 1 /dev/stdin; cat"
+    assert box.sh(script, stdin=b"input").stdout == b"input"
 
 
 def test_input_that_is_never_read(box: Box) -> None:

@@ -17,6 +17,7 @@ from functools import partial
 from multiprocessing.connection import Pipe, wait
 
 from halo_forge.errors import HaloForgeError, JudgeError, UserError
+from halo_forge.sandbox.zygote.syscalls import pidfd_open
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, Verdict
 
 IDLE_S = 300.0  # without any answer, after which the process ends
@@ -55,7 +56,7 @@ class JudgingClient:
         self._error: HaloForgeError | None = None  # why the process ended, if that is known
         self._messages: queue.SimpleQueue[object] = queue.SimpleQueue()
         self._connection, its_connection = Pipe()
-        caller = os.pidfd_open(os.getpid())
+        caller = pidfd_open(os.getpid())
         fds = (its_connection.fileno(), caller)
         try:
             self._process = subprocess.Popen(
@@ -65,7 +66,7 @@ class JudgingClient:
         finally:
             its_connection.close()
             os.close(caller)
-        self._pidfd = os.pidfd_open(self._process.pid)
+        self._pidfd = pidfd_open(self._process.pid)
         self._messages.put(settings)
         self._sender = threading.Thread(target=self._send_all, name="halo-forge-answers", daemon=True)
         self._receiver = threading.Thread(target=self._receive_all, name="halo-forge-verdicts", daemon=True)

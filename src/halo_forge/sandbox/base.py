@@ -136,7 +136,7 @@ class Command:
             `PAYLOAD_FD`, `RESULT_FD` and `RESULT_PATH`. The program starts in `WORKDIR`; refer to `files` by relative
             paths.
         files: path relative to `WORKDIR` -> content. All files are readable and executable in the sandbox.
-        stdin: content of standard input, which is a real pipe and is closed at the end.
+        stdin: content of standard input, which is a read-only regular file, as in ``program < input``.
         payload: bytes for trusted code only. They are passed on a separate file descriptor, never as a file.
         wants_result: whether to pass a file descriptor for `Execution.result`.
         read_only: host directories outside /usr that the program needs (a toolchain), mounted at the same path. Of

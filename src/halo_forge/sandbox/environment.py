@@ -20,6 +20,7 @@ from pathlib import Path
 
 from halo_forge.errors import JudgeError, SandboxError
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, RESULT_PATH, WORKDIR, Command, ResourceLimits
+from halo_forge.sandbox.zygote.syscalls import memfd_create, seal
 
 _log = logging.getLogger(__name__)
 PATH = "/usr/local/bin:/usr/bin:/bin"
@@ -66,11 +67,7 @@ class Descriptors:
 
     def memory_file(self, name: str, content: bytes) -> int:
         """A new memory file with `content`, positioned at its beginning. The child inherits it."""
-        fd = os.memfd_create(f"halo-forge-{name}", os.MFD_CLOEXEC)
-        self._stack.callback(os.close, fd)
-        written = 0
-        while written < len(content):
-            written += os.pwrite(fd, memoryview(content)[written:], written)
+        fd = _memory_file(name, content, self._stack)
         self.inherited.append(fd)
         return fd
 
@@ -90,6 +87,27 @@ class Descriptors:
             while len(content) < size and (chunk := os.pread(fd, size - len(content), len(content))):
                 content += chunk
         return content
+
+
+def _memory_file(name: str, content: bytes, stack: contextlib.ExitStack) -> int:
+    fd = memfd_create(f"halo-forge-{name}")
+    stack.callback(os.close, fd)
+    written = 0
+    while written < len(content):
+        written += os.pwrite(fd, memoryview(content)[written:], written)
+    return fd
+
+
+def input_file(content: bytes, stack: contextlib.ExitStack) -> int:
+    """Standard input as in ``program < input``: a regular file that is open for reading. It is closed with `stack`.
+
+    It is sealed, because a program could open it again by name, and fill memory that no limit counts.
+    """
+    memfd = _memory_file("stdin", content, stack)
+    seal(memfd)
+    fd = os.open(f"/proc/self/fd/{memfd}", os.O_RDONLY)
+    stack.callback(os.close, fd)
+    return fd
 
 
 def pipe(close_reader: contextlib.ExitStack, close_writer: contextlib.ExitStack) -> tuple[int, int]:

@@ -23,14 +23,16 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from halo_forge.errors import JudgeError, SandboxError
-from halo_forge.sandbox import proc, reset, sweep
+from halo_forge.sandbox import proc, reset
 from halo_forge.sandbox.environment import find_tool
+from halo_forge.sandbox.zygote.syscalls import pidfd_open, pidfd_send_signal
 
 MARK = "HALO_FORGE_JOB"
 """The variable that marks the processes of a sandbox."""
 _PR_SET_CHILD_SUBREAPER = 36
 _STDERR = 2
 _UMASK = 0o022
+_START_GUARD = "import sys; sys.path.append(sys.argv.pop(1)); from sandbox.sweep import main; main()"
 _REAPING = threading.Lock()  # of orphans: no thread may reap a process that another thread is about to signal
 _KILL_TIMEOUT_S = 10.0  # for the kernel to end a killed tree; if it takes longer, the machine has a problem
 
@@ -94,7 +96,7 @@ class SpawnedProcess:
         return (self._process.pid if self.root is None else self.root,)
 
     def _pidfd(self, pid: int) -> int:
-        fd = os.pidfd_open(pid)
+        fd = pidfd_open(pid)
         self._stack.callback(os.close, fd)
         return fd
 
@@ -167,7 +169,7 @@ class Guard:
         """
         self.mark = secrets.token_hex(8)
         self._owner = os.getpid()
-        argv = [sys.executable, "-I", "-S", sweep.__file__, f"{MARK}={self.mark}"]
+        argv = [sys.executable, "-I", "-S", "-c", _START_GUARD, str(Path(__file__).parents[1]), f"{MARK}={self.mark}"]
         try:
             self._process = subprocess.Popen(
                 argv, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd="/",
@@ -227,7 +229,7 @@ def kill_and_reap(process: subprocess.Popen[bytes]) -> None:
 def kill_process(pidfd: int) -> None:
     """Send SIGKILL through a pidfd, which can't refer to a different process, unlike a reused process id."""
     with contextlib.suppress(ProcessLookupError):
-        signal.pidfd_send_signal(pidfd, signal.SIGKILL)
+        pidfd_send_signal(pidfd, signal.SIGKILL)
 
 
 def _end_orphans(leader: int, root: int | None = None) -> None:
@@ -323,37 +325,6 @@ class OutputStream:
     def content(self) -> bytes:
         """The bytes that were read, up to `max_bytes`."""
         return b"".join(self._chunks)
-
-
-class InputStream:
-    """Writes `content` to a pipe and then closes it."""
-
-    def __init__(self, fd: int, content: bytes) -> None:
-        os.set_blocking(fd, False)
-        self.fd = fd
-        self.open = True
-        self._unsent = memoryview(content)
-        if len(content) > _CHUNK:
-            _enlarge(fd)
-        if not content:
-            self.close()
-
-    def write(self) -> None:
-        """Write as much as the pipe accepts."""
-        try:
-            self._unsent = self._unsent[os.write(self.fd, self._unsent[:_MAX_CAPACITY]) :]
-        except BlockingIOError:
-            return
-        except BrokenPipeError:  # the program may close stdin without reading everything
-            self._unsent = self._unsent[:0]
-        if not self._unsent:
-            self.close()
-
-    def close(self) -> None:
-        """Close the pipe, unless it is closed already."""
-        if self.open:
-            self.open = False
-            os.close(self.fd)
 
 
 _IGNORED_BY_PYTHON = 1 << signal.SIGPIPE - 1 | 1 << signal.SIGXFSZ - 1  # subprocess.Popen restores them

@@ -1,8 +1,8 @@
 """Runs one process tree under supervision: limits its output, time and memory, and leaves no process behind.
 
-This is the part of a sandbox that does not depend on how a process is started and isolated. It feeds stdin, reads the
-output, measures the process tree at intervals, kills it at a limit, and reaps it. It uses neither threads nor signal
-handlers of its own, so any number of process trees can run in parallel, one in each thread.
+This is the part of a sandbox that does not depend on how a process is started and isolated. It provides stdin, reads
+the output, measures the process tree at intervals, kills it at a limit, and reaps it. It uses neither threads nor
+signal handlers of its own, so any number of process trees can run in parallel, one in each thread.
 
 Limits: the tree is measured every few hundredths of a second, so it may exceed its memory limit for that long. The
 rlimits of each process (`halo_forge.sandbox.environment`) bound the excess.
@@ -19,8 +19,8 @@ import time
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import WORKDIR, ResourceLimits
-from halo_forge.sandbox.environment import pipe
-from halo_forge.sandbox.spawned import InputStream, OutputStream, SpawnedProcess
+from halo_forge.sandbox.environment import input_file, pipe
+from halo_forge.sandbox.spawned import OutputStream, SpawnedProcess
 from halo_forge.sandbox.zygote.job import ForkedProcess
 from halo_forge.types import Execution, KilledBy
 
@@ -36,8 +36,8 @@ def supervise(
 
     Args:
         cancel: once set, all processes are killed at the next measurement.
-        uid: the owner of the standard streams, if it is not the user of this process. Only the owner can open them by
-            name, for example as ``/dev/stdin``.
+        uid: the owner of the output pipes, if it is not the user of this process. Only the owner can open them by
+            name, for example as ``/dev/stdout``.
 
     Returns:
         The measurements and output, without exit code, signal and result, which only the calling sandbox knows.
@@ -95,14 +95,11 @@ class _Supervisor:
         self.process = process
         self.limits = limits
         with contextlib.ExitStack() as child_ends:  # the process has its own copies
-            child_in, writer = os.pipe()
-            child_ends.callback(os.close, child_in)
-            self.stdin = InputStream(writer, stdin)
-            stack.callback(self.stdin.close)
+            child_in = input_file(stdin, child_ends)
             stdout, child_out = pipe(stack, child_ends)
             stderr, child_err = pipe(stack, child_ends)
             if uid is not None:
-                for fd in (child_in, child_out, child_err):
+                for fd in (child_out, child_err):
                     os.fchown(fd, uid, uid)
             self.started = time.monotonic()
             process.start((child_in, child_out, child_err), stack)
@@ -113,8 +110,6 @@ class _Supervisor:
         self.poller = select.poll()
         for fd in (process.fd, *(stream.fd for stream in self.outputs)):
             self.poller.register(fd, select.POLLIN)
-        if self.stdin.open:
-            self.poller.register(self.stdin.fd, select.POLLOUT)
         self.meter = proc.TreeMeter()
         self.waits = proc.WaitMeter()
         self.killed_by: KilledBy | None = None
@@ -122,7 +117,7 @@ class _Supervisor:
         self.wall_s = self.cpu_s = 0.0
 
     def loop(self, cancel: threading.Event | None) -> None:
-        """Transfer input and output, and check the limits, until the process has ended or a limit is reached."""
+        """Read the output and check the limits, until the process has ended or a limit is reached."""
         measure_at = self.started + _MEASURE_EVERY_S
         while self.killed_by is None:
             if cancel is not None and cancel.is_set():
@@ -146,10 +141,6 @@ class _Supervisor:
             self.killed_by = KilledBy.OUTPUT
         if self.process.status_output is not None and self.process.status_output.fd in ready:
             self.process.find_root()
-        if self.stdin.open and self.stdin.fd in ready:  # once it is closed, the number may be reused
-            self.stdin.write()
-            if not self.stdin.open:
-                self.poller.unregister(self.stdin.fd)
 
     def _read(self, stream: OutputStream) -> bool:
         found = stream.read()

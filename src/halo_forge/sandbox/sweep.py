@@ -1,6 +1,7 @@
 """Kills every process that has a mark in its environment, at once or when halo-forge has ended.
 
-This file is also the program that `halo_forge.sandbox.spawned` starts, so it imports only the standard library.
+This is also the program that `halo_forge.sandbox.spawned` starts, so it imports nothing from outside this directory
+but the standard library.
 """
 
 from __future__ import annotations
@@ -11,6 +12,8 @@ import signal
 import sys
 import time
 from pathlib import Path
+
+from .zygote.syscalls import pidfd_open, pidfd_send_signal
 
 _SCAN_EVERY_S = 0.05
 _QUIET_S = 1.0  # a process that was just being started when halo-forge died shows its mark a little later
@@ -26,10 +29,10 @@ def kill_marked(mark: str) -> list[int]:
     killed = []
     for pid in [int(entry) for entry in os.listdir("/proc") if entry.isdigit()]:
         with contextlib.ExitStack() as stack, contextlib.suppress(OSError):  # it has ended, or is a different user's
-            process = os.pidfd_open(pid)  # a process id could be reused before the signal is sent
+            process = pidfd_open(pid)  # a process id could be reused before the signal is sent
             stack.callback(os.close, process)
             if mark.encode() in Path(f"/proc/{pid}/environ").read_bytes():
-                signal.pidfd_send_signal(process, signal.SIGKILL)
+                pidfd_send_signal(process, signal.SIGKILL)
                 killed.append(pid)
     return killed
 
@@ -50,6 +53,7 @@ def kill_after_exit(mark: str) -> None:
         time.sleep(_SCAN_EVERY_S)
 
 
-if __name__ == "__main__":
+def main() -> None:
+    """The guard. Its argument is the mark."""
     kill_after_exit(sys.argv[1])
     os._exit(0)  # halo-forge may be waiting, and the interpreter has nothing to clean up

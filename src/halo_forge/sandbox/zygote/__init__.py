@@ -2,5 +2,5 @@
 
 `host` and `job` run in halo-forge itself. `archive` sends the other modules into the sandbox, where they import
 only the standard library and each other: `forking` (the zygote process), `isolation` (of a fork), `server` (a fork that
-outlives commands) and `messages` (the format that both sides share).
+outlives commands), `messages` (the format that both sides share) and `syscalls` (those that Python may lack).
 """

@@ -49,5 +49,5 @@ def zipped(files: Mapping[str, bytes]) -> bytes:
 
 
 ZYGOTE_PACKAGE = __name__.rpartition(".")[0]
-ZYGOTE = ("__init__", "forking", "isolation", "messages", "server")
+ZYGOTE = ("__init__", "forking", "isolation", "messages", "server", "syscalls")
 """The modules of this package that run in the sandbox."""

@@ -28,6 +28,7 @@ from _socket import socket as Socket
 from . import isolation
 from .messages import FILES_FD, GET_PROCESSES, MAX_BYTES, PROCESSES, STDERR, receive, send
 from .server import SIGKILL, Server, reap, server_job
+from .syscalls import pidfd_open
 
 TYPE_CHECKING = False  # importing typing takes longer than all that is done here
 if TYPE_CHECKING:
@@ -122,7 +123,7 @@ class _Zygote:
             pid, arguments = self._fork(job, fds)
             if arguments is not None:
                 return arguments
-            process = os.pidfd_open(pid)
+            process = pidfd_open(pid)
             self._wait(process, pid, self._first or pid)
             os.close(process)
             self._finish(self._take_down(pid, had_ended=True), fds)
@@ -214,7 +215,7 @@ class _Zygote:
         poller.register(fd, select.POLLIN)
         while fd not in dict(poller.poll()):
             self._receive()
-            processes = [os.pidfd_open(pid) for pid in pids]
+            processes = [pidfd_open(pid) for pid in pids]
             send(self._control, PROCESSES, processes)
             _close(processes)
 

@@ -19,6 +19,7 @@ from halo_forge.errors import last_line
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.spawned import kill_and_reap, kill_process
 from halo_forge.sandbox.zygote.messages import GET_PROCESSES, PROCESSES, readable, receive, send
+from halo_forge.sandbox.zygote.syscalls import pidfd_open, pidfd_wait
 
 if TYPE_CHECKING:
     from halo_forge.sandbox.zygote.messages import Job
@@ -70,7 +71,7 @@ class RunningZygote:
         try:
             self.control.send(filter_program)
             if self._receive(_START_TIMEOUT_S)[0] == b"ready":
-                self._root = os.pidfd_open(proc.children(self.process.pid)[0])
+                self._root = pidfd_open(proc.children(self.process.pid)[0])
                 return
         except (OSError, IndexError, ZygoteFailed):
             pass
@@ -153,7 +154,7 @@ class RunningZygote:
         kill_and_reap(self.process)
         if self._root is not None:
             with contextlib.suppress(ChildProcessError):  # bwrap has reaped it
-                os.waitid(os.P_PIDFD, self._root, os.WEXITED)
+                pidfd_wait(self._root)
             os.close(self._root)
         for stream in (self.process.stdin, self.process.stdout, self.process.stderr):
             if stream is not None:

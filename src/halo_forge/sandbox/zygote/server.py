@@ -10,6 +10,7 @@ import os
 from resource import RLIMIT_CPU
 
 from .messages import FIRST_NAMED, STDERR, readable, send
+from .syscalls import pidfd_open
 
 TYPE_CHECKING = False  # importing typing takes longer than all that is done here
 if TYPE_CHECKING:
@@ -81,7 +82,7 @@ class Server:
 
     def answer(self, pid: int) -> bool:
         """Tell the server how the job's fork ended, if it ends in time. Returns whether it did. It is not reaped."""
-        process = os.pidfd_open(pid)
+        process = pidfd_open(pid)
         ended = readable(process, float(self._answer[0]))
         os.close(process)
         status = b""
