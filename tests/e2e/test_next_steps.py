@@ -80,4 +80,4 @@ def test_one_reason_for_all_failures_stands_beside_the_score(halo: CommandLine) 
     assert result["common_failure"]["reason"] == "ModuleNotFoundError: No module named 'numpy'"
     assert "6 samples failed for one reason" in (halo.directory / "x.html").read_text()
     assert "look at every sample" not in hints(answer)  # they are on the page
-    assert result["warnings"] == []
+    assert [caveat["kind"] for caveat in result["caveats"]] == ["missing_package", "common_failure"]

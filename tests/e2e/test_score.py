@@ -109,7 +109,7 @@ def test_a_missing_package_is_named_and_an_environment_has_it(halo: CommandLine)
     halo.write("s.jsonl", *({"task_id": "p", "solution": source.format(n)} for n in (0, 1)))
     command = ("benchmark", "score", "s.jsonl", "--prompts", "p.jsonl", "--k", "1", "--output", "r.json")
     answer = halo(*command, "--html", "r.html")
-    words = "2 samples failed because greeting is not there: --python ENV"
+    words = "2 samples failed because greeting is not there; name an environment that has it with --python ENV"
     assert words in answer.out
     assert words in (halo.directory / "r.html").read_text()
     assert "packages" not in halo.json("r.json")["run"]

@@ -199,7 +199,7 @@ def test_what_is_no_metric(text: str) -> None:
 
 
 def test_what_makes_the_problems_doubtful_stands_below_the_rates() -> None:
-    words = "problems.jsonl: 'expected_ouput' is not read; did you mean 'expected_output'?"
+    words = "problems.jsonl: 'expected_ouput' is not read; 'expected_output' was probably meant."
     problems = ProblemSet("p", "here", (problem("a"),), warnings=(words,))
     found = summarize(problems.limited(1), [judged("a", 0, A)], (1,), RUN, 1)
     assert to_json(found)["warnings"] == [words]

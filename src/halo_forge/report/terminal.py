@@ -11,6 +11,7 @@ from rich.text import Text
 
 from halo_forge.optional_metrics import Metric
 from halo_forge.result import Cost, Hardware, Result
+from halo_forge.results.caveats import caveats_of
 from halo_forge.types import Estimate, Outcome
 
 OUTCOME_MEANINGS = {
@@ -33,13 +34,12 @@ OUTCOME_STYLES = dict.fromkeys(Outcome, "yellow") | {
 Again = Callable[[Mapping[str, str | None]], str]
 """Returns the command that created a result, with some options changed"""
 _BAR = 24
-_SHOWN_MODULES = 3  # models also invent modules
 _MANY_CUT = 0.2  # share of the samples
 
 
 def render(result: Result) -> RenderableType:
     """The complete output, top to bottom, with everything that a new user needs."""
-    parts: list[RenderableType] = [_headline(result), *_protocol(result), Text(), _rates(result), *_doubts(result)]
+    parts: list[RenderableType] = [_headline(result), *_protocol(result), Text(), _rates(result), *_caveats(result)]
     if len(result.by_category) > 1:
         parts += [Text(), _categories(result)]
     parts += [Text(), _outcomes(result), Text(), *_facts(result)]
@@ -117,25 +117,10 @@ def _rates(result: Result) -> Table:
     return table
 
 
-def _doubts(result: Result) -> Iterator[Text]:
-    """Reasons why the rates above may say little about the model."""
-    doubts = [f"WARNING: {warning}" for warning in result.warnings]
-    doubts += missing_modules(result)
-    if (failure := result.common_failure) is not None:
-        doubts.append(
-            f"{failure.samples} of {result.samples.total} samples failed for one reason, which is seldom the model's "
-            f"skill: {failure.reason}\nWhat may help: {failure.advice}"
-        )
-    if doubts:
+def _caveats(result: Result) -> Iterator[Text]:
+    if caveats := caveats_of(result):
         yield Text()
-        yield from (Text(doubt, "bold red") for doubt in doubts)
-
-
-def missing_modules(result: Result) -> Iterator[str]:
-    """The modules that most samples failed for, with advice."""
-    advice = "install it in the environment of --python" if "packages" in result.run else "--python ENV"
-    for name, count in list(result.missing_modules.items())[:_SHOWN_MODULES]:
-        yield f"{pluralise(count, 'sample')} failed because {name} is not there: {advice}"
+        yield from (Text.assemble(("WARNING: ", "bold red"), str(caveat)) for caveat in caveats)
 
 
 def _rate(name: str, k: int, estimate: Estimate, words: str) -> tuple[Text, Text, str, str]:
@@ -171,10 +156,6 @@ def _facts(result: Result) -> Iterator[Text]:
         thought = f", of them {tokens.thinking} of thinking" if tokens.thinking else ""
         cut = f", {pluralise(tokens.truncated, 'sample')} cut at the token limit" if tokens.truncated else ""
         yield Text(f"{tokens.completion} tokens generated{thought}{speed}{cut}")
-    if omitted := result.setting("model", "omitted_settings"):
-        yield Text(f"left out, because the server refuses it: {', '.join(omitted)}")
-    if tokens.thinking_cut:
-        yield Text(f"thinking cut: {pluralise(tokens.thinking_cut, 'sample')} thought to the end and gave no answer")
     if result.cost is not None:
         yield Text(f"cost: {_cost(result.cost)}")
     if repeats := result.samples.repeats:
@@ -190,10 +171,6 @@ def _facts(result: Result) -> Iterator[Text]:
         yield Text("time: " + ", ".join(phases))
     if result.hardware is not None:
         yield from hardware_in_words(result.hardware)
-    if result.missing:
-        yield Text(f"NOT COMPLETE: {result.missing} samples are missing; these numbers are of the others", "bold red")
-    if result.unscored:
-        yield Text(f"{result.unscored} samples could not be judged; they count in no rate", "bold red")
     if result.run["sandbox"]["tier"] == "unsafe":
         yield Text("NO SANDBOX was used: these programs ran with your own rights", "bold red")
 

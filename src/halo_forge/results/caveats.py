@@ -1,0 +1,200 @@
+"""What qualifies a score: one function for each kind of `Caveat`.
+
+To add a kind, write its function, name it in `_KINDS`, and list it in docs/results.md. What is known when problems are
+read comes with the set. What has to be counted over samples is counted by `symptoms`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+
+from halo_forge.errors import quote
+from halo_forge.problems.base import ProblemSet
+from halo_forge.result import Result
+from halo_forge.results.symptoms import Affected, Symptoms, most_first
+from halo_forge.types import Caveat, Problem, TestStyle
+
+_NAMED = 3  # problems, modules or languages that are named at most; models also invent modules
+
+
+@dataclass(frozen=True, slots=True)
+class _Run:
+    """A result, with the problems that have a judged sample in it and what their samples showed."""
+
+    result: Result
+    problems: Sequence[Problem] = ()
+    symptoms: Symptoms = field(default_factory=Symptoms)
+
+    def share(self, found: Affected) -> str:
+        """``3 of 16 samples``."""
+        return f"{found.samples} of {_count(self.result.samples.total, 'sample')}"
+
+    def on_problems(self, kind: str, problems: Sequence[Problem], what: str, advice: str) -> Caveat:
+        """A caveat that concerns all samples of some problems."""
+        counts = self.result.problems or {}
+        return Caveat(kind, what, advice, len(problems), sum(counts[problem.id].n for problem in problems))
+
+
+def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> tuple[Caveat, ...]:
+    """The caveats of a new result."""
+    judged = [problem for problem in problems.problems if problem.id in (result.problems or {})]
+    return (*_from_sentences(problems.warnings), *_of_all_kinds(_Run(result, judged, symptoms)))
+
+
+def caveats_of(result: Result) -> tuple[Caveat, ...]:
+    """The caveats of a result that was read. For a file that lists none, those that follow from its other keys."""
+    if "caveats" in result.model_fields_set:
+        return result.caveats
+    return (*_from_sentences(result.warnings), *_of_all_kinds(_Run(result)))
+
+
+def _from_sentences(warnings: Sequence[str]) -> Iterator[Caveat]:
+    return (Caveat("other", warning.removesuffix(".")) for warning in warnings)
+
+
+def _of_all_kinds(run: _Run) -> Iterator[Caveat]:
+    return (caveat for kind in _KINDS for caveat in kind(run))
+
+
+def _incomplete(run: _Run) -> Iterator[Caveat]:
+    if missing := run.result.missing:
+        what = f"NOT COMPLETE: {_count(missing, 'sample is', 'samples are')} missing; these numbers are of the others"
+        yield Caveat("incomplete", what, "run the same command again", samples=missing)
+
+
+def _not_judged(run: _Run) -> Iterator[Caveat]:
+    if unscored := run.result.unscored:
+        what = f"{_count(unscored, 'sample')} could not be judged, and no rate counts them"
+        advice = "their lines in the file of samples say why"
+        yield Caveat("not_judged", what, advice, len(run.symptoms.not_judged.problems) or None, unscored)
+
+
+def _no_tests(run: _Run) -> Iterator[Caveat]:
+    """If no problem has tests, the table itself says that compiling is all that was judged."""
+    bare = [problem for problem in run.problems if problem.test_style is TestStyle.COMPILE]
+    if bare and run.result.judged_by == "mixed":
+        what = (
+            f"{len(bare)} of {_count(len(run.problems), 'problem')} {'has' if len(bare) == 1 else 'have'} no tests "
+            f"({_ids([problem.id for problem in bare])}), so every answer that compiles passes there"
+        )
+        yield run.on_problems("no_tests", bare, what, "add tests, or choose the other problems with --only")
+
+
+def _prompt_too_long(run: _Run) -> Iterator[Caveat]:
+    if (found := run.symptoms.prompt_too_long).samples:
+        what = (
+            f"the prompt did not fit the model's context for {len(found.problems)} of "
+            f"{_count(len(run.problems), 'problem')} ({_ids(sorted(found.problems))}), which counts as a failure"
+        )
+        yield _on_samples("prompt_too_long", found, what, "give the model a longer context, or shorten the prompts")
+
+
+def _filtered(run: _Run) -> Iterator[Caveat]:
+    if (found := run.symptoms.filtered).samples:
+        what = f"the server's content filter cut or withheld {run.share(found)}, which counts as a failure"
+        yield _on_samples("filtered", found, what, "relax the filter, or use another provider of the model")
+
+
+def _only_reasoning(run: _Run) -> Iterator[Caveat]:
+    if samples := run.result.tokens.thinking_cut:
+        what = f"thinking cut: {_count(samples, 'sample')} had only reasoning and no answer, which counts as a failure"
+        advice = _if_sampled(run, "allow more with --think-budget", "sample them again with a higher token limit")
+        yield Caveat("only_reasoning", what, advice, len(run.symptoms.only_reasoning.problems) or None, samples)
+
+
+def _cut_off(run: _Run) -> Iterator[Caveat]:
+    if (found := run.symptoms.cut_off).samples:
+        what = f"{run.share(found)} failed after being cut off at the token limit"
+        advice = _if_sampled(run, "allow more with --max-tokens", "sample them again with a higher limit")
+        yield _on_samples("cut_off", found, what, advice)
+
+
+def _identical_samples(run: _Run) -> Iterator[Caveat]:
+    """A model that is sure of itself repeats some answers. A cache, or a server that ignores settings, repeats most."""
+    sampling, counts = run.result.setting("sampling"), run.result.problems or {}
+    if not run.problems or sampling is None or sampling.get("top_k") == 1:
+        return
+
+    def is_random(problem: Problem) -> bool:
+        own = problem.sampling.temperature
+        return counts[problem.id].n > 1 and (sampling["temperature"] if own is None else own) != 0
+
+    drawn = [problem for problem in run.problems if is_random(problem)]
+    same = [problem for problem in drawn if run.symptoms.has_one_text(problem)]
+    if 2 * len(same) >= len(drawn) and sum(counts[problem.id].n for problem in same) > 2:
+        what = (
+            f"all samples have the same text for {len(same)} of {_count(len(drawn), 'problem')} although the "
+            "temperature is above 0, so pass@k says no more than pass@1 there"
+        )
+        advice = "see whether a server replays a cache or ignores seed and temperature, or raise --temperature"
+        yield run.on_problems("identical_samples", same, what, advice)
+
+
+def _other_language(run: _Run) -> Iterator[Caveat]:
+    for (asked, answered), found in most_first(run.symptoms.other_languages)[:_NAMED]:
+        what = f"{run.share(found)} answered in {answered.about.title}, and failed as {asked.about.title}"
+        advice = f"set the problem's 'language' if {answered.about.title} is meant, or name the language in the prompt"
+        yield _on_samples("other_language", found, what, advice)
+
+
+def _missing_package(run: _Run) -> Iterator[Caveat]:
+    advice = "install it in the environment of --python"
+    if "packages" not in run.result.run:
+        advice = "name an environment that has it with --python ENV"
+    for name, samples in list(run.result.missing_modules.items())[:_NAMED]:
+        found = run.symptoms.missing_modules.get(name)
+        what = f"{_count(samples, 'sample')} failed because {name} is not there"
+        yield Caveat("missing_package", what, advice, None if found is None else len(found.problems), samples)
+
+
+def _setting_refused(run: _Run) -> Iterator[Caveat]:
+    if isinstance(omitted := run.result.setting("model", "omitted_settings"), list | tuple) and omitted:
+        what = f"left out, because the server refuses it: {', '.join(map(str, omitted))}"
+        advice = "its own defaults applied, so compare with care"
+        yield Caveat("setting_refused", what, advice, run.result.total, run.result.samples.total)
+
+
+def _common_failure(run: _Run) -> Iterator[Caveat]:
+    """Left out where another kind has already named the reason."""
+    failure, seen = run.result.common_failure, run.symptoms
+    named = (seen.prompt_too_long, seen.filtered, seen.only_reasoning, seen.cut_off, *seen.other_languages.values())
+    if failure is not None and all(found.samples < failure.samples for found in named):
+        what = (
+            f"{failure.samples} of {run.result.samples.total} samples failed for one reason, which is seldom the "
+            f"model's skill: {failure.reason}"
+        )
+        yield Caveat("common_failure", what, failure.advice, failure.problems, failure.samples)
+
+
+_KINDS: tuple[Callable[[_Run], Iterator[Caveat]], ...] = (
+    _incomplete,
+    _not_judged,
+    _no_tests,
+    _prompt_too_long,
+    _filtered,
+    _only_reasoning,
+    _cut_off,
+    _identical_samples,
+    _other_language,
+    _missing_package,
+    _setting_refused,
+    _common_failure,
+)
+
+
+def _on_samples(kind: str, found: Affected, what: str, advice: str) -> Caveat:
+    return Caveat(kind, what, advice, len(found.problems), found.samples)
+
+
+def _if_sampled(run: _Run, advice: str, for_files: str) -> str:
+    """Options of sampling are of no use for samples that came from a file."""
+    return advice if "sampling" in run.result.run else for_files
+
+
+def _count(number: int, one: str, several: str | None = None) -> str:
+    return f"{number} {one if number == 1 else several or f'{one}s'}"
+
+
+def _ids(ids: Sequence[str]) -> str:
+    return ", ".join(map(quote, ids[:_NAMED])) + (", …" if len(ids) > _NAMED else "")

@@ -1,0 +1,120 @@
+"""Finds the one reason for which nearly all samples failed: such a score seldom reflects the model's skill."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from halo_forge.result import CommonFailure
+from halo_forge.types import FinishReason, Outcome, Problem, Sample, Verdict
+
+_MIN_SHARE = 0.9  # of the judged samples
+_MIN_SAMPLES = 3  # samples
+_MAX_REASONS = 1000  # a reason that nearly all samples share is among the first
+_MAX_LENGTH = 200  # characters of a reason
+_QUOTED = re.compile(r"'[^']*'|\"[^\"]*\"|‘[^’]*’|`[^']*'")
+_NAMED = re.compile(r"\S*[./]\w\S*|\d+")  # paths, dotted names and numbers
+_NO_REASON = re.compile(r"\s|$|(case \d+ of \d+: )?exit status \d+$|.*[:,]$")  # these lines say where, not why
+
+_BY_OUTCOME = {
+    Outcome.NO_CODE: (
+        "there is no code in the answer",
+        "ask for code in the prompt; a base model is asked with --prompt-style completion",
+    ),
+    Outcome.TIME_LIMIT: (
+        "the program ran out of time",
+        "see whether programs wait for input that never comes; else give more with --time-limit",
+    ),
+    Outcome.MEMORY_LIMIT: ("the program ran out of memory", "give more with --memory-limit"),
+    Outcome.OUTPUT_LIMIT: ("the program printed too much", "see in a few samples what they print"),
+}
+
+
+@dataclass(slots=True)
+class _Reason:
+    """How often a reason occurred, with an example."""
+
+    advice: str
+    example: str
+    samples: int = 0
+    problems: set[str] = field(default_factory=set)
+
+
+@dataclass(slots=True)
+class FailureReasons:
+    """Collects verdicts and finds the reason that most failures share."""
+
+    _samples: int = 0
+    _reasons: dict[str, _Reason] = field(default_factory=dict)
+
+    def add(self, problem: Problem, sample: Sample, verdict: Verdict) -> None:
+        """Add a judged sample."""
+        self._samples += 1
+        reason = next(_reasons(problem, sample, verdict), None)
+        if reason is None:
+            return
+        example, advice = reason
+        key = _normalized(example, problem.entry_point)
+        if key not in self._reasons and len(self._reasons) >= _MAX_REASONS:
+            return
+        seen = self._reasons.setdefault(key, _Reason(advice, example))
+        seen.samples += 1
+        seen.example = min(seen.example, example)  # independent of the order of judging
+        seen.problems.add(problem.id)
+
+    def most_common(self) -> CommonFailure | None:
+        """The reason for which nearly all samples failed, if there is one."""
+        most = max(self._reasons.values(), key=lambda seen: seen.samples, default=None)
+        if most is None or most.samples < max(_MIN_SAMPLES, _MIN_SHARE * self._samples) or len(most.problems) < 2:
+            return None
+        return CommonFailure(samples=most.samples, problems=len(most.problems), reason=most.example, advice=most.advice)
+
+
+def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tuple[str, str]]:
+    """Reasons for a failure, with advice. The first one counts. Yields nothing if only the model is at fault."""
+    outcome = verdict.outcome
+    if verdict.passed:
+        return
+    if sample.finish_reason is FinishReason.CONTEXT:
+        yield "the prompt does not fit the model", "take a model with a longer context, or a shorter prompt"
+    if not sample.text or sample.text.isspace():
+        yield "the answer is empty", "see whether the model's chat template, --prompt-style and --stop are right"
+    if sample.finish_reason is FinishReason.LENGTH and outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR):
+        yield "the answer was cut at the token limit, and is no whole program", "give more with --max-tokens"
+    if outcome in _BY_OUTCOME:
+        yield _BY_OUTCOME[outcome]
+    if outcome is Outcome.WRONG_ANSWER:
+        yield from _nearly_right(problem, verdict)
+    elif line := next(
+        (line.strip()[:_MAX_LENGTH] for line in verdict.detail.splitlines() if not _NO_REASON.match(line)), ""
+    ):
+        yield line, _advice(line, outcome)
+
+
+def _advice(line: str, outcome: Outcome) -> str:
+    if line.startswith("ModuleNotFoundError"):
+        return "run the programs in an environment that has it: --python ENV (docs/sandbox.md)"
+    if outcome is Outcome.COMPILE_ERROR:
+        return "see whether the compiler lacks a header, a library or a flag, or the prompt says too little"
+    return "see whether the prompt asks for what the tests call, and for what a sandbox allows (docs/sandbox.md)"
+
+
+def _nearly_right(problem: Problem, verdict: Verdict) -> Iterator[tuple[str, str]]:
+    if verdict.case is None or verdict.stdout is None or verdict.case > len(problem.cases):
+        return
+    expected = problem.cases[verdict.case - 1].expected_output
+    wanted, given = expected.casefold().split(), verdict.stdout.casefold().split()
+    if not wanted:
+        return
+    if wanted == given:
+        what = "white space" if expected.split() == verdict.stdout.split() else "upper and lower case"
+        yield f"the output is right but for {what}", "say in the prompt how to write it, or correct what is expected"
+    elif wanted in (given[: len(wanted)], given[-len(wanted) :]):
+        yield "the output has more in it than is expected", "say in the prompt that nothing else is to be printed"
+
+
+def _normalized(reason: str, entry_point: str | None) -> str:
+    """The reason without names and numbers, so that it is equal for different programs."""
+    own = reason if entry_point is None else reason.replace(entry_point, "…")
+    return _NAMED.sub("…", _QUOTED.sub("…", own))

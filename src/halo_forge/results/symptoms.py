@@ -1,0 +1,93 @@
+"""Counts the samples of a run that show a sign of trouble. `caveats` puts the counts into words.
+
+Memory use grows with the problems, not with the samples.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import TypeVar
+
+from halo_forge.languages import NAMES
+from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.verifiers.extract import is_only_reasoning
+
+_Key = TypeVar("_Key")
+_MISSING_MODULE = re.compile(r"^(?:.*: )?ModuleNotFoundError: No module named '([^'.]+)'", re.MULTILINE)
+_FENCE_TAG = re.compile(r"^[ \t]*+`{3,}+([\w+#]++)", re.MULTILINE)
+# Interpreters notice a foreign program only when they run it.
+_OF_ANOTHER_LANGUAGE = (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.RUNTIME_ERROR)
+
+
+@dataclass(slots=True)
+class Affected:
+    """Some samples, and the ids of their problems."""
+
+    samples: int = 0
+    problems: set[str] = field(default_factory=set)
+
+    def add(self, sample: Sample) -> None:
+        """Count a sample."""
+        self.samples += 1
+        self.problems.add(sample.problem_id)
+
+
+@dataclass(slots=True)
+class Symptoms:
+    """The samples that show each sign. A sample that failed counts for its first cause alone."""
+
+    not_judged: Affected = field(default_factory=Affected)
+    prompt_too_long: Affected = field(default_factory=Affected)
+    filtered: Affected = field(default_factory=Affected)
+    only_reasoning: Affected = field(default_factory=Affected)
+    cut_off: Affected = field(default_factory=Affected)
+    other_languages: dict[tuple[Language, Language], Affected] = field(default_factory=lambda: defaultdict(Affected))
+    """by the language of the problem and that of the answer"""
+    missing_modules: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))
+    _texts: dict[str, int | None] = field(default_factory=dict)  # hash of a problem's one text; None if it has several
+
+    def add(self, problem: Problem, sample: Sample, verdict: Verdict) -> None:
+        """Count a judged sample."""
+        if verdict.outcome is Outcome.JUDGE_ERROR:
+            self.not_judged.add(sample)
+            return
+        text = hash(sample.text) if sample.text else None
+        if self._texts.setdefault(problem.id, text) != text:
+            self._texts[problem.id] = None
+        if not verdict.passed and (cause := self._cause(problem, sample, verdict)) is not None:
+            cause.add(sample)
+
+    def has_one_text(self, problem: Problem) -> bool:
+        """Whether all judged samples of a problem have the same text, which is not empty."""
+        return self._texts.get(problem.id) is not None
+
+    def _cause(self, problem: Problem, sample: Sample, verdict: Verdict) -> Affected | None:
+        if sample.finish_reason is FinishReason.CONTEXT:
+            return self.prompt_too_long
+        if sample.finish_reason is FinishReason.FILTERED:
+            return self.filtered
+        if verdict.outcome is Outcome.NO_CODE and is_only_reasoning(sample.text):
+            return self.only_reasoning
+        if verdict.outcome is Outcome.RUNTIME_ERROR and (found := _MISSING_MODULE.search(verdict.detail)):
+            return self.missing_modules[found[1]]
+        if (language := _other_language(problem, sample, verdict)) is not None:
+            return self.other_languages[problem.language, language]
+        return self.cut_off if sample.finish_reason is FinishReason.LENGTH else None
+
+
+def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Language | None:
+    """The language of an answer that failed because it is not in the problem's."""
+    if sample.form is not SampleForm.SOLUTION or verdict.outcome not in _OF_ANOTHER_LANGUAGE:
+        return None
+    tagged = [NAMES[tag] for tag in map(str.lower, _FENCE_TAG.findall(sample.text)) if tag in NAMES]
+    if any(language in (problem.language, problem.language.about.close_to) for language in tagged):
+        return None
+    return next((language for language in tagged if language is not Language.BASH), None)  # shows how to run it
+
+
+def most_first(groups: Mapping[_Key, Affected]) -> list[tuple[_Key, Affected]]:
+    """The groups, the largest first, in an order that does not depend on the order of judging."""
+    return sorted(groups.items(), key=lambda item: (-item[1].samples, item[0]))

@@ -1,0 +1,115 @@
+"""What qualifies a score is in the result and under the table, however few samples it concerns."""
+
+import io
+import json
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from rich.console import Console
+
+from halo_forge.problems.base import ProblemSet
+from halo_forge.report.terminal import render
+from halo_forge.result import Result
+from halo_forge.results.caveats import caveats_of
+from halo_forge.results.summary import summarize
+from halo_forge.store import JudgedSample, Times
+from halo_forge.types import Case, FinishReason, Language, Outcome, Problem, Sample, SamplingOverrides, Verdict
+
+PROBLEMS = [Problem(f"p{number}", "p", Language.CPP, cases=(Case("", "1"),)) for number in range(10)]
+RUN = {"model": {"name": "m"}, "problems": {"name": "p", "languages": ["cpp"]}, "sandbox": {"tier": "strict"}}
+TIMES = Times(1.0, 2.0, 3.0, 4.0, 0, 0)
+
+
+def judged(
+    problem: Problem, index: int, outcome: Outcome = Outcome.ACCEPTED, detail: str = "", **sample: Any
+) -> JudgedSample:
+    answer = Sample(problem.id, index, **{"text": f"```cpp\nint main() {{}} // {index}\n```", **sample})
+    return JudgedSample(answer, Verdict(problem.id, index, outcome, True, detail=detail), TIMES)
+
+
+def result(samples: list[JudgedSample], problems: list[Problem] = PROBLEMS, **sampling: Any) -> Result:
+    run = {**RUN, "sampling": {"temperature": 0.7, **sampling}}
+    return summarize(ProblemSet("p", "here", tuple(problems)), samples, (1,), run, len(samples))
+
+
+def all_right(problems: list[Problem] = PROBLEMS, **sample: Any) -> list[JudgedSample]:
+    return [judged(problem, index, **sample) for problem in problems for index in range(2)]
+
+
+def kinds(found: Result) -> list[tuple[str, int | None, int | None]]:
+    return [(caveat.kind, caveat.problems, caveat.samples) for caveat in found.caveats]
+
+
+def shown(found: Result) -> str:
+    console = Console(width=80, record=True, file=io.StringIO())
+    console.print(render(found))
+    return " ".join(console.export_text().split())
+
+
+def test_a_clean_run_has_none() -> None:
+    found = result([*all_right(), judged(PROBLEMS[0], 2, Outcome.WRONG_ANSWER)])
+    assert (found.caveats, found.warnings) == ((), ())
+    assert "WARNING" not in shown(found)
+
+
+@pytest.mark.parametrize(
+    ("kind", "outcome", "sample"),
+    [
+        ("prompt_too_long", Outcome.NO_CODE, {"text": "", "finish_reason": FinishReason.CONTEXT}),
+        ("filtered", Outcome.NO_CODE, {"text": "", "finish_reason": FinishReason.FILTERED}),
+        ("cut_off", Outcome.WRONG_ANSWER, {"finish_reason": FinishReason.LENGTH}),
+        ("only_reasoning", Outcome.NO_CODE, {"text": "<think>\nhm", "finish_reason": FinishReason.LENGTH}),
+        ("only_reasoning", Outcome.NO_CODE, {"text": "<think>\nhm", "finish_reason": FinishReason.STOP}),
+        ("other_language", Outcome.COMPILE_ERROR, {"text": "```python\nprint(1)\n```\n```sh\npython a.py\n```"}),
+        ("missing_package", Outcome.RUNTIME_ERROR, {"detail": "ModuleNotFoundError: No module named 'numpy'"}),
+        ("not_judged", Outcome.JUDGE_ERROR, {}),
+    ],
+)
+def test_one_sample_of_many_is_enough(kind: str, outcome: Outcome, sample: dict[str, Any]) -> None:
+    found = result([*all_right(), judged(PROBLEMS[3], 2, outcome, **sample)])
+    assert kinds(found) == [(kind, 1, 1)]
+    (sentence,) = found.warnings
+    assert found.caveats[0].advice in sentence
+    text = shown(found)
+    assert text.index("pass@1") < text.index(sentence) < text.index("outcome")
+    assert caveats_of(Result.model_validate(json.loads(found.model_dump_json()))) == found.caveats
+
+
+def test_an_answer_that_passed_was_not_harmed_by_the_token_limit() -> None:
+    assert kinds(result(all_right(finish_reason=FinishReason.LENGTH))) == []
+
+
+def test_a_command_beside_a_faulty_program_is_no_other_language() -> None:
+    text = "```cpp\nint main( {}\n```\n```bash\ng++ a.cpp\n```\n```python\nprint(1)\n```"
+    assert kinds(result([*all_right(), judged(PROBLEMS[0], 2, Outcome.COMPILE_ERROR, text=text)])) == []
+
+
+def test_problems_without_tests_are_named_only_among_others_that_have_some() -> None:
+    bare = [replace(problem, cases=()) for problem in PROBLEMS]
+    mixed = result(all_right(), [*PROBLEMS[:9], bare[9]])
+    assert kinds(mixed) == [("no_tests", 1, 2)]
+    assert "'p9'" in mixed.warnings[0]
+    assert kinds(result(all_right(), bare)) == []
+
+
+def test_the_same_text_for_every_sample_is_suspect_only_where_samples_should_differ() -> None:
+    same = all_right(text="int main() {}")
+    assert kinds(result(same)) == [("identical_samples", 10, 20)]
+    assert kinds(result(same, temperature=0.0)) == []
+    assert kinds(result(same, top_k=1)) == []
+    assert kinds(result(same, [replace(one, sampling=SamplingOverrides(temperature=0.0)) for one in PROBLEMS])) == []
+    assert kinds(result(same[:4] + all_right()[4:])) == []
+
+
+def test_a_cause_that_all_samples_share_is_said_once() -> None:
+    found = result(all_right(outcome=Outcome.NO_CODE, text="", finish_reason=FinishReason.CONTEXT))
+    assert found.common_failure is not None
+    assert kinds(found) == [("prompt_too_long", 10, 20)]
+
+
+def test_a_result_that_lists_no_caveats_has_those_of_its_other_keys() -> None:
+    stored = {"pass_at_k": {}, "warnings": ["A key is odd."], "unscored": 2, "missing_modules": {"numpy": 3}}
+    found = caveats_of(Result.model_validate(stored))
+    assert [(one.kind, one.samples) for one in found] == [("other", None), ("not_judged", 2), ("missing_package", 3)]
+    assert str(found[0]) == "A key is odd."
