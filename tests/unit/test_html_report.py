@@ -184,7 +184,7 @@ def test_what_makes_the_numbers_doubtful_is_in_red() -> None:
     (warnings,) = re.findall(r'<section class="warning".*?</section>', page, re.DOTALL)
     for words in (
         "a: 2 samples could not",
-        "a: not complete, 1 sample missing",
+        "a: NOT COMPLETE: 1 sample is missing",
         "NO SANDBOX",
         "FORCED",
         "other limits",

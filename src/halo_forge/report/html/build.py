@@ -22,8 +22,9 @@ from halo_forge.report.figures import curves, outcome_counts
 from halo_forge.report.html import charts
 from halo_forge.report.html.effort import effort_section, hardware_section
 from halo_forge.report.html.parts import Section, Table
-from halo_forge.report.terminal import format_interval, format_percent, missing_modules, pluralise
+from halo_forge.report.terminal import format_interval, format_percent, pluralise
 from halo_forge.results.beside import Evidence
+from halo_forge.results.caveats import caveats_of
 from halo_forge.types import Estimate, Outcome
 
 _LONGEST_SETTING = 160
@@ -132,15 +133,7 @@ def _warnings(comparison: Comparison) -> Iterator[str]:
         yield "FORCED: these results are not comparable."
         yield from comparison.forced
     for result in (row.result for row in comparison.rows):
-        if result.unscored:
-            count = pluralise(result.unscored, "sample")
-            yield f"{result.name}: {count} could not be judged; they count in no rate"
-        if result.missing:
-            yield f"{result.name}: not complete, {pluralise(result.missing, 'sample')} missing"
-        yield from (f"{result.name}: {warning}" for warning in (*result.warnings, *missing_modules(result)))
-        if (failure := result.common_failure) is not None:
-            count = pluralise(failure.samples, "sample")
-            yield f"{result.name}: {count} failed for one reason: {failure.reason}. What may help: {failure.advice}"
+        yield from (f"{result.name}: {caveat}" for caveat in caveats_of(result))
         if result.setting("sandbox", "tier") == "unsafe":
             yield f"{result.name}: NO SANDBOX was used; these programs ran with their user's own rights"
 
