@@ -208,6 +208,8 @@ class Problem:
         fault: why no answer to this problem can be judged, if so. Its samples become `Outcome.JUDGE_ERROR`.
         limit_per_test: whether the time limit applies to each test separately. `tests` are then bare asserts, one on
             each line.
+        in_process: for Python, whether the tests run in the solution's process. They can then patch and observe it, but
+            a solution can also forge a pass.
         texts: the texts of the data set from which `prompt` was made, for the prompts of other harnesses.
     """
 
@@ -233,6 +235,7 @@ class Problem:
     fault: str | None = None
     limit_per_test: bool = False
     texts: Mapping[str, str] = field(default_factory=dict, hash=False)
+    in_process: bool = False
 
     @property
     def test_style(self) -> TestStyle:
@@ -268,6 +271,7 @@ class Problem:
             **_unless(Framework.ASSERTS, framework=self.framework),
             **_unless(False, prompt_is_code=self.prompt_is_code, limit_per_test=self.limit_per_test),
             **_unless((), stop=self.stop),
+            **_unless(False, in_process=self.in_process),
         }
         return hashlib.sha256(json.dumps(content, sort_keys=True, ensure_ascii=True).encode()).hexdigest()[:16]
 
