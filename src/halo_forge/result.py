@@ -233,6 +233,8 @@ class Result(_Part):
     common_failure: CommonFailure | None = None
     missing_modules: dict[str, Count] = {}
     """number of Python samples that failed because a module is not installed, by its name"""
+    answered_by: dict[str, Count] = {}
+    """number of samples by the model that a server's replies name"""
     caveats: tuple[Caveat, ...] = ()
     """reasons why the score may not be the model's skill; empty for a clean run"""
     warnings: tuple[str, ...] = ()

@@ -78,7 +78,17 @@ class FinishReason(StrEnum):
     LENGTH = "length"  # the token limit was reached
     CONTEXT = "context"  # the prompt did not fit, so nothing was generated
     FILTERED = "content_filter"  # a hosted server cut or withheld the answer
+    ERROR = "error"  # the server gave no answer of the model's, so the sample gets no verdict
     UNKNOWN = "unknown"  # the file or the server does not say
+
+
+class Anomaly(StrEnum):
+    """A way in which a server's answer is not what was asked for. The answer is still judged."""
+
+    OTHER_MODEL = "other_model"  # clearly not the model that was named
+    PROMPT_CUT = "prompt_cut"  # the server dropped a part of the prompt to fit its context
+    CONTEXT_FULL = "context_full"  # the server's context ended the answer before the token limit did
+    THOUGHT_ANYWAY = "thought_anyway"  # the model thought although thinking was switched off
 
 
 class Outcome(StrEnum):
@@ -296,6 +306,9 @@ class Sample:
         prompt_tokens: number of tokens of the rendered prompt.
         token_ids: the generated tokens, if the engine returns them.
         seed: the seed of this individual sample.
+        reasoning: the thinking before the answer, if a server returned it apart from `text`.
+        model: the model that a server's reply names, followed by the provider if a gateway names one.
+        error: why the server gave no answer (`FinishReason.ERROR`).
     """
 
     problem_id: str
@@ -308,6 +321,10 @@ class Sample:
     token_ids: tuple[int, ...] | None = None
     seed: int | None = None
     think_tokens: int | None = None
+    reasoning: str | None = None
+    model: str | None = None
+    anomalies: tuple[Anomaly, ...] | None = None
+    error: str | None = None
 
     @property
     def key(self) -> SampleKey:

@@ -13,7 +13,7 @@ from halo_forge.errors import quote
 from halo_forge.problems.base import ProblemSet
 from halo_forge.result import Result
 from halo_forge.results.symptoms import Affected, Symptoms, most_first
-from halo_forge.types import Caveat, Problem, TestStyle
+from halo_forge.types import Anomaly, Caveat, Problem, TestStyle
 
 _NAMED = 3  # problems, modules or languages that are named at most; models also invent modules
 
@@ -70,6 +70,21 @@ def _not_judged(run: _Run) -> Iterator[Caveat]:
         yield Caveat("not_judged", what, advice, len(run.symptoms.not_judged.problems) or None, unscored)
 
 
+def _other_model(run: _Run) -> Iterator[Caveat]:
+    for name, found in most_first(run.symptoms.other_models)[:_NAMED]:
+        what = f"ANOTHER MODEL answered {run.share(found)}: {name}, not {run.result.setting('model', 'name')}"
+        yield _on_samples("other_model", found, what, "load the model that you mean, and start over with --fresh")
+
+
+def _several_models(run: _Run) -> Iterator[Caveat]:
+    models = most_first(run.symptoms.models)
+    if len(models) > 1 and not run.symptoms.other_models:
+        named = ", ".join(f"{found.samples} by {name}" for name, found in models[:_NAMED])
+        what = f"the samples come from {len(models)} versions or providers of the model ({named})"
+        advice = "name one version, and choose a gateway's provider with --request-field"
+        yield Caveat("several_models", what, advice, run.result.total, run.result.samples.total)
+
+
 def _no_tests(run: _Run) -> Iterator[Caveat]:
     """If no problem has tests, the table itself says that compiling is all that was judged."""
     bare = [problem for problem in run.problems if problem.test_style is TestStyle.COMPILE]
@@ -88,6 +103,27 @@ def _prompt_too_long(run: _Run) -> Iterator[Caveat]:
             f"{_count(len(run.problems), 'problem')} ({_ids(sorted(found.problems))}), which counts as a failure"
         )
         yield _on_samples("prompt_too_long", found, what, "give the model a longer context, or shorten the prompts")
+
+
+def _prompt_cut(run: _Run) -> Iterator[Caveat]:
+    if (found := run.symptoms.anomalies.get(Anomaly.PROMPT_CUT)) is not None:
+        what = (
+            f"the server cut the prompt to fit its context for {len(found.problems)} of "
+            f"{_count(len(run.problems), 'problem')} ({_ids(sorted(found.problems))}), so the model saw only a part"
+        )
+        yield _on_samples("prompt_cut", found, what, "give the server a longer context, and start over with --fresh")
+
+
+def _context_full(run: _Run) -> Iterator[Caveat]:
+    if (found := run.symptoms.anomalies.get(Anomaly.CONTEXT_FULL)) is not None:
+        what = f"the server's context cut off {run.share(found)} before the token limit"
+        yield _on_samples("context_full", found, what, "give the server a longer context, and start over with --fresh")
+
+
+def _thought_anyway(run: _Run) -> Iterator[Caveat]:
+    if (found := run.symptoms.anomalies.get(Anomaly.THOUGHT_ANYWAY)) is not None:
+        what = f"the model thought in {run.share(found)} in spite of --thinking off"
+        yield _on_samples("thought_anyway", found, what, "send the server's own switch with --request-field")
 
 
 def _filtered(run: _Run) -> Iterator[Caveat]:
@@ -170,8 +206,13 @@ def _common_failure(run: _Run) -> Iterator[Caveat]:
 _KINDS: tuple[Callable[[_Run], Iterator[Caveat]], ...] = (
     _incomplete,
     _not_judged,
+    _other_model,
+    _several_models,
     _no_tests,
     _prompt_too_long,
+    _prompt_cut,
+    _context_full,
+    _thought_anyway,
     _filtered,
     _only_reasoning,
     _cut_off,

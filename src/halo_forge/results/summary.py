@@ -162,6 +162,7 @@ def summarize(
         ),
         common_failure=failures.most_common(),
         missing_modules={name: found.samples for name, found in most_first(symptoms.missing_modules)},
+        answered_by={name: found.samples for name, found in most_first(symptoms.models)},
         judged_by=judged_by(problems.problems),
         problems={
             problem.id: ProblemCount(

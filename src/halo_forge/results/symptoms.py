@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from halo_forge.languages import NAMES
-from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.verifiers.extract import is_only_reasoning
 
 _Key = TypeVar("_Key")
@@ -47,6 +47,11 @@ class Symptoms:
     other_languages: dict[tuple[Language, Language], Affected] = field(default_factory=lambda: defaultdict(Affected))
     """by the language of the problem and that of the answer"""
     missing_modules: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))
+    models: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))
+    """by the model that a server's reply names"""
+    other_models: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))
+    anomalies: dict[Anomaly, Affected] = field(default_factory=lambda: defaultdict(Affected))
+    """whether the sample passed or not"""
     _texts: dict[str, int | None] = field(default_factory=dict)  # hash of a problem's one text; None if it has several
 
     def add(self, problem: Problem, sample: Sample, verdict: Verdict) -> None:
@@ -54,6 +59,7 @@ class Symptoms:
         if verdict.outcome is Outcome.JUDGE_ERROR:
             self.not_judged.add(sample)
             return
+        self._add_reply(sample)
         text = hash(sample.text) if sample.text else None
         if self._texts.setdefault(problem.id, text) != text:
             self._texts[problem.id] = None
@@ -63,6 +69,15 @@ class Symptoms:
     def has_one_text(self, problem: Problem) -> bool:
         """Whether all judged samples of a problem have the same text, which is not empty."""
         return self._texts.get(problem.id) is not None
+
+    def _add_reply(self, sample: Sample) -> None:
+        anomalies = sample.anomalies or ()
+        for anomaly in anomalies:
+            self.anomalies[anomaly].add(sample)
+        if sample.model is not None:
+            self.models[sample.model].add(sample)
+            if Anomaly.OTHER_MODEL in anomalies:
+                self.other_models[sample.model].add(sample)
 
     def _cause(self, problem: Problem, sample: Sample, verdict: Verdict) -> Affected | None:
         if sample.finish_reason is FinishReason.CONTEXT:
@@ -75,6 +90,8 @@ class Symptoms:
             return self.missing_modules[found[1]]
         if (language := _other_language(problem, sample, verdict)) is not None:
             return self.other_languages[problem.language, language]
+        if Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
+            return None  # a higher token limit would not help
         return self.cut_off if sample.finish_reason is FinishReason.LENGTH else None
 
 

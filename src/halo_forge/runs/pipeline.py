@@ -25,7 +25,7 @@ from weakref import WeakValueDictionary
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError
 from halo_forge.models.base import GenerationRequest, Sampler
 from halo_forge.store import GeneratedSample, RunStore, Times
-from halo_forge.types import Problem, Sample, Verdict
+from halo_forge.types import FinishReason, Problem, Sample, Verdict
 from halo_forge.verifiers.base import Verifier
 from halo_forge.verifiers.verdict import judge
 
@@ -172,6 +172,8 @@ class Pipeline:
         self.listener.judged(sample, verdict)
 
     def _digest(self, problem: Problem, sample: Sample) -> str | None:
+        if sample.finish_reason is FinishReason.ERROR:
+            return None  # it must not take the verdict of an answer that is really empty
         try:
             return None if self.digest is None else self.digest(problem, sample)
         except Exception:  # a bug of ours; judging the sample will hit it too, and report it

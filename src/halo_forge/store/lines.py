@@ -19,7 +19,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic_core import from_json
 
 from halo_forge.errors import SampleFileError
-from halo_forge.types import FinishReason, JSONObject, Outcome, Sample, SampleForm, SampleKeys, Verdict
+from halo_forge.types import Anomaly, FinishReason, JSONObject, Outcome, Sample, SampleForm, SampleKeys, Verdict
 
 T = TypeVar("T")
 
@@ -104,6 +104,10 @@ class GeneratedLine(BaseModel):
     seed: int | None = None
     think_tokens: int | None = None
     token_ids: tuple[int, ...] | None = None
+    reasoning: str | None = None
+    model: str | None = None
+    anomalies: tuple[Anomaly, ...] | None = None
+    error: str | None = None
     times: Times
 
     @classmethod
@@ -148,7 +152,10 @@ class JudgedLine(GeneratedLine):
 
 
 _NAMES: dict[type, list[str]] = {kind: [field.name for field in fields(kind)] for kind in (Sample, Verdict)}
-_RARELY = ("think_tokens", "token_ids", "case", "stdout", "program", "same_as")  # written only if they have a value
+# written only if they have a value
+_RARELY = frozenset(
+    {"think_tokens", "token_ids", "reasoning", "model", "anomalies", "error", "case", "stdout", "program", "same_as"}
+)
 
 
 @functools.cache

@@ -107,7 +107,9 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> Progress:
             continue
         progress.skip_sessions(line.times)
         key = line.problem_id, line.index
-        if line.outcome is Outcome.JUDGE_ERROR:
+        if line.outcome is Outcome.JUDGE_ERROR and line.error is not None:
+            needs_rewrite = True  # the server gave no text that could be judged again, so it is asked again
+        elif line.outcome is Outcome.JUDGE_ERROR:
             errors.add(key)
         elif not progress.judged.add_new(key):
             needs_rewrite = True
@@ -117,7 +119,7 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> Progress:
     for _, generated in decode_lines(files.generated, decode_generated):
         if generated is not None:
             progress.skip_sessions(generated.times)
-            if generated.sample.key not in progress.judged:
+            if generated.sample.key not in progress.judged and generated.sample.error is None:
                 progress.waiting.add(generated.sample.key)
     if unjudged := errors - progress.judged:
         _requeue(files, unjudged - progress.waiting)
@@ -136,7 +138,8 @@ def requeue_judged(files: RunFiles) -> None:
     disk.repair_tail(files.samples, decode_judged)
     disk.repair_tail(files.generated, decode_generated)
     judged = (one.sample.key for _, one in decode_lines(files.samples, decode_judged) if one is not None)
-    waiting = (one.sample.key for _, one in decode_lines(files.generated, decode_generated) if one is not None)
+    texts = (one for _, one in decode_lines(files.generated, decode_generated) if one is not None)
+    waiting = (one.sample.key for one in texts if one.sample.error is None)
     _requeue(files, SampleKeys(judged) - SampleKeys(waiting))
     disk.back_up(files, [files.samples])
 

@@ -114,7 +114,7 @@ class RunStore:
         """
         remaining = SampleKeys(self._resumed)
         for _, generated in decode_lines(self.files.generated, decode_generated):
-            if generated is not None and generated.sample.key in remaining:
+            if generated is not None and generated.sample.key in remaining and generated.sample.error is None:
                 remaining.discard(generated.sample.key)
                 if generated.sample.key in self._waiting:
                     yield generated

@@ -7,7 +7,7 @@ import os
 import traceback
 
 from halo_forge.errors import Cancelled, JudgeError
-from halo_forge.types import Outcome, Problem, Sample, Verdict
+from halo_forge.types import FinishReason, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import Verifier
 
 _log = logging.getLogger(__name__)
@@ -21,6 +21,9 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
     """
     if problem.fault is not None:
         return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=problem.fault)
+    if sample.finish_reason is FinishReason.ERROR:
+        detail = sample.error or "the server gave no answer"
+        return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=detail)
     try:
         return verifier.verify(problem, sample)
     except Cancelled:

@@ -131,7 +131,7 @@ function facts(answer) {
   add("CPU time", seconds(answer.cpu));
   add("judging took", seconds(answer.wall));
   add("tokens", answer.tokens === undefined ? undefined : answer.tokens + (answer.thinking ? ` (${answer.thinking} thinking)` : ""));
-  add("ended", { stop: "by itself", length: "at the token limit", context: "prompt too long", content_filter: "withheld" }[answer.finish]);
+  add("ended", { stop: "by itself", length: "at the token limit", context: "prompt too long", content_filter: "withheld", error: "the server failed" }[answer.finish]);
   add("seed", answer.seed);
   return list;
 }
