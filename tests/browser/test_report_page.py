@@ -303,7 +303,7 @@ def test_charts_have_their_numbers(browser: Any, folder: Path) -> None:
     assert tab.locator("#curves circle").count() == 6
     tab.locator("#outcomes summary").click()
     expect(tab.locator("#outcomes tbody tr")).to_have_count(2)
-    tab.get_by_text("Which problems changed sides").click()
+    tab.get_by_text("Problems that only one model solved").click()
     tab.get_by_text("How these were made").click()
     expect(tab.locator("table.settings .differ")).to_contain_text("tuned")
     page.check()

@@ -44,7 +44,7 @@ def test_which_one_and_is_it_real(pair: CommandLine) -> None:
     assert header == ["model", "pass@1", "difference", "p", "compile", "rate", "tokens", "time", "energy"]
     (row,) = [line.split() for line in lines if line.startswith("tuned  ")]
     assert row == ["tuned", "56.1%", "+12.2", "pts", "0.0022", "100.0%", "50k", "12", "min", "05", "s", "11.4", "Wh"]
-    assert "164 problems: tuned passes more often on 30, less often on 10, alike on 124" in lines
+    assert "164 problems: tuned passes more often on 30, less often on 10, equally often on 124" in lines
     assert any(line.startswith("solved by tuned, never by base: 30 (p0 1/1, p1 1/1") for line in lines)
     assert any(line.split()[:2] == ["math", "82"] for line in lines)
 
@@ -104,7 +104,7 @@ def test_what_a_shell_finds(pair: CommandLine) -> None:
     assert len(every) == 5
     answer = compare(pair, *every)
     assert "tuned is better than base" in answer.out
-    assert answer.err == "note: results/compare.json is an earlier comparison, no result; passed over\n"
+    assert answer.err == "note: results/compare.json is an earlier comparison, not a result; skipped\n"
 
 
 def test_five_checkpoints(halo: CommandLine) -> None:
@@ -172,7 +172,7 @@ def test_force_says_so(pair: CommandLine) -> None:
     words = ("results/base.json", "quick.json")
     answer = pair("benchmark", "compare", *words)
     assert (answer.status, answer.out) == (2, "")
-    assert "other problems: of 164 only 150 are in all of them (p150 is not in quick.json)" in answer.complaint
+    assert "different problems: only 150 of 164 are in all results (p150 is not in quick.json)" in answer.complaint
     assert "time limit (CPU seconds): 5 in results/base.json, 1 in quick.json" in answer.complaint
     out = compare(pair, *words, "--force").out
     assert "FORCED: these results are not comparable (what they have in common: 150 problems)" in out
@@ -187,7 +187,7 @@ def test_force_says_so(pair: CommandLine) -> None:
         (("results/base.json",), "only results/base.json to compare"),
         (("results/base.json", "results/base.json"), "only results/base.json to compare"),
         (("results/base.json", "results/tuned.jso"), "did you mean results/tuned.json?"),
-        (("results", "--baseline", "results/tunde.json"), "--baseline results/tunde.json: none of these results"),
+        (("results", "--baseline", "results/tunde.json"), "--baseline results/tunde.json: not one of these results"),
         (("results", "--baseline", "tunde"), "did you mean tuned?"),
         (("results", "--k", "5"), "pass@5 needs 5 samples of every problem"),
         (("results", "--k", "0"), "--k 0"),

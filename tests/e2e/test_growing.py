@@ -99,7 +99,7 @@ def test_fewer_are_counted_and_nothing_is_lost(old: CommandLine) -> None:
     )
     assert "66 more of this run are kept" in answer.err
     assert (old.directory / "x.samples.jsonl").read_bytes() == kept
-    assert "The samples are not those of this result" not in (old.directory / "x.html").read_text()
+    assert "The samples do not belong" not in (old.directory / "x.html").read_text()
     timing = old.json("x.json")["timing"]
     assert timing == {"generation_time": None, "verification_time": None}, "those of a part are not known"
     assert result(old, "x", old(*RUN, "--samples", "6", "--output", "x.json")) == whole

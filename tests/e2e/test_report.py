@@ -109,7 +109,7 @@ def test_samples_of_another_result_are_said(scored: CommandLine) -> None:
     samples = scored.directory / "x.samples.jsonl"
     samples.write_text("".join(samples.read_text().splitlines(keepends=True)[:-1]))
     scored("benchmark", "report", "x.json", "--html", "x.html")
-    words = "The samples are not those of this result: 1 of 4 problems have other counts."
+    words = "The samples do not belong to this result: the counts of 1 of 4 problems differ."
     assert words in text_of(scored, "x.html")
     assert words not in text_of(scored, "reports/score.html")
 
@@ -151,8 +151,8 @@ def test_figures(halo: CommandLine) -> None:
         (["nothing.json", "--html", "p.html"], "nothing.json: no such file"),
         (["x.json", "--html", "p.html", "--k", "0"], "0"),
         (["x.json", "--html", "p.html", "--k", "99"], "pass@99 needs 99 samples of every problem, and 'p0' has 3"),
-        (["x.json", "--html", "p.html", "--baseline", "z"], "--baseline z: none of these results"),
-        (["x.json", "other.json", "--html", "p.html"], "not comparable: other problems"),
+        (["x.json", "--html", "p.html", "--baseline", "z"], "--baseline z: not one of these results"),
+        (["x.json", "other.json", "--html", "p.html"], "not comparable: different problems"),
     ],
 )
 def test_mistakes(scored: CommandLine, words: list[str], says: str) -> None:

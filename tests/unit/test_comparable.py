@@ -86,12 +86,12 @@ def test_energy_of_other_parts_is_pointed_out() -> None:
     a, b, c = (
         changed(result(name, PAIRS), hardware=hardware) for name, hardware in (("a", gpu), ("b", both), ("c", gpu))
     )
-    assert remarks([a, b]) == ["energy is not of the same parts: GPU in a.json, GPU and processors in b.json"]
+    assert remarks([a, b]) == ["energy was measured on different devices: GPU in a.json, GPU and processors in b.json"]
     assert remarks([a, c]) == []
 
 
 def test_a_line_is_a_line_whatever_files_are_called() -> None:
-    odd = changed(result("b", PAIRS, with_setting("limits", "cpu_s", 2)), path="b\n\x1b[2J.json", unscored=1)
+    odd = changed(result("b", PAIRS, with_setting("limits", "cpu_s", 2)), path="b\n\x1b[2J.json", problems=None)
     found = [*obstacles([result("a", PAIRS), odd]), *remarks([result("a", PAIRS), odd])]
     assert len(found) == 2
     assert all(line.isprintable() for line in found)
@@ -101,7 +101,7 @@ def test_programs_have_to_have_the_same_packages() -> None:
     ours = {**RUN, "halo_forge": "1"}
     older, newer = ({**ours, "packages": {"numpy": version, "six": "1"}} for version in ("2.4", "2.5"))
     found = obstacles([result("a", PAIRS, ours), result("b", PAIRS, older)])
-    assert found == ["packages that not all have: none in a.json, numpy, six in b.json"]
+    assert found == ["packages that differ: none in a.json, numpy, six in b.json"]
     assert obstacles([result("a", PAIRS, newer), result("b", PAIRS, older)]) == []
     assert remarks([result("a", PAIRS, newer), result("b", PAIRS, older)]) == ["numpy: 2.5 in a.json, 2.4 in b.json"]
 
@@ -130,24 +130,25 @@ def test_what_is_not_said_cannot_be_checked() -> None:
     results = [result("a", PAIRS), result("b", PAIRS, {})]
     assert obstacles(results) == []
     (line,) = remarks(results)
-    assert line == ("b.json does not say, so it was not checked: verifier, compiler flags, sandbox, max tokens, limits")
+    assert line == (
+        "b.json does not record these settings, so they were not checked: "
+        "verifier, compiler flags, sandbox, max tokens, limits"
+    )
 
 
 def test_gaps_are_pointed_out() -> None:
     gappy = changed(result("b", PAIRS), missing=3, unscored=2)
-    lines = remarks([result("a", PAIRS), gappy])
-    assert lines == [
-        "b.json is not complete: 3 samples are missing",
-        "b.json: 2 samples could not be judged; they are in no rate",
-    ]
+    incomplete, unjudged = build_comparison([result("a", PAIRS), gappy], "a", [1]).caveats
+    assert incomplete.startswith("b: NOT COMPLETE: 3 samples are missing")
+    assert unjudged.startswith("b: 2 samples could not be judged")
 
 
 def test_other_problems_are_refused() -> None:
     (line,) = obstacles([result("a", PAIRS), result("b", PAIRS[:2])])
-    assert line == "other problems: of 3 only 2 are in all of them (p2 is not in b.json)"
+    assert line == "different problems: only 2 of 3 are in all results (p2 is not in b.json)"
     other = changed(result("b", PAIRS), problems={**counts(PAIRS), "p1": ProblemCount(n=4, c=1, hash="f" * 16)})
     (line,) = obstacles([result("a", PAIRS), other])
-    assert line == "other problems: same names with another content, 1 of 3 (p1)"
+    assert line == "different problems under the same ids: 1 of 3 (p1)"
 
 
 def test_a_problem_that_could_not_be_judged_is_said_so() -> None:

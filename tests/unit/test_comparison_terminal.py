@@ -80,7 +80,9 @@ def test_p_in_words(p: float, words: str) -> None:
 
 def test_of_equals_none_is_the_best() -> None:
     alike = [result(name, [(2, 1), (2, 1)]) for name in ("a", "b", "c")]
-    assert headline(build_comparison(alike, "a", [1])) == "No telling which is best: they all came out alike at pass@1."
+    assert (
+        headline(build_comparison(alike, "a", [1])) == "No telling which is best: they all scored the same at pass@1."
+    )
     better = [*alike[:2], result("c", [(2, 2), (2, 1)])]
     assert headline(build_comparison(better, "a", [1])).startswith("Best at pass@1: c (75.0%).")
 
@@ -94,7 +96,7 @@ def test_sentences_of_special_pairs() -> None:
     (pair,) = build_comparison([result("b", b), result("a", a)], "b", [1]).pairs
     assert sentence(pair, 1) == (
         "a - b: +100.0 pts, 95% CI [-5.4, +100.0], paired p = 0.12. Not distinguishable. "
-        "Every problem differs by the same, so this run cannot say how many would be needed."
+        "Every problem differs by the same amount, so this run cannot say how many would be needed."
     )
     (pair,) = build_comparison([result("b", b[:1]), result("a", a[:1])], "b", [1]).pairs
     assert sentence(pair, 1) == (
@@ -102,6 +104,6 @@ def test_sentences_of_special_pairs() -> None:
         "One problem says nothing about others."
     )
     (pair,) = build_comparison([result("b", b), result("a", b)], "b", [1]).pairs
-    assert "Every problem does equally well with both" in sentence(pair, 1)
+    assert "Every problem scores the same with both" in sentence(pair, 1)
     (pair,) = build_comparison([result("b", [(2, 0), (2, 1)]), result("a", [(2, 2), (2, 1)])], "b", [1]).pairs
     assert "2 problems are too few to detect any gap reliably; a true gap of 50.0 would need about" in sentence(pair, 1)

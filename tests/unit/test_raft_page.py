@@ -127,7 +127,7 @@ def test_runs_that_lack_something() -> None:
     assert "1 cycle" in page_of(of_one_cycle(without_sham(summary())))
     bare = page_of(without_dev(untested(summary())))
     assert "Nothing was tested" in bare
-    assert "Before, between and after" not in bare
+    assert "Before, during and after training" not in bare
     short = summary()
     for cycle in short["cycles"]:
         cycle["training"] |= {"losses": [1.0], "grad_norms": [1.0]}

@@ -41,7 +41,7 @@ def test_the_first_line_is_the_headroom() -> None:
     most = max(base, key=int)
     base[most]["value"], base["1"]["value"] = 0.5, 0.2
     assert shown(data).splitlines()[0] == (
-        f"Headroom: 30.0 points, the baseline's pass@{most} 50.0% less its pass@1 20.0%."
+        f"Headroom: 30.0 points, the baseline's pass@{most} 50.0% minus its pass@1 20.0%."
     )
 
 

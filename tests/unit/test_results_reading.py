@@ -130,8 +130,8 @@ def test_what_a_shell_finds_beside_results_is_passed_over(tmp_path: Path) -> Non
     loaded = load_results([str(path) for path in (a, b, *sorted(tmp_path.glob("*.*.json")), tmp_path / "d.json", a)])
     assert [result.name for result in loaded.results] == ["a", "b"]
     assert [note.split(": ")[0].split("/")[-1] for note in loaded.notes] == [
-        "c.run.json is of a run that has no result yet; run its command again",
-        "d.json is an earlier comparison, no result; passed over",
+        "c.run.json belongs to a run that has no result yet; run its command again",
+        "d.json is an earlier comparison, not a result; skipped",
     ]
 
 
@@ -149,7 +149,7 @@ def test_names_tell_results_apart(tmp_path: Path) -> None:
     [
         ("{", "not JSON"),
         ("[]", "a list, where a result"),
-        ("{}", "no result: it has no 'pass_at_k'"),
+        ("{}", "not a result: it has no 'pass_at_k'"),
         ('{"pass_at_k": 3}', "'pass_at_k' must be an object, not the number 3"),
         ('{"pass_at_k": {"1": 55}}', "'pass_at_k.1' must be 1 or less"),
         ('{"pass_at_k": {"1": NaN}}', "'pass_at_k.1' must be a finite number"),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from rich.markup import escape
+from rich.text import Text
 
 from halo_forge.cli.terminal import out
 from halo_forge.cluster.connect import import_ray_nodes
@@ -29,12 +29,13 @@ def run_cluster_doctor(address: str) -> int:
             wrong = {language: why for language in here.tools if (why := _difference(here, found, language))}
             niceness[found.niceness] += found.niceness > here.niceness
         judging += len(wrong) < len(here.tools)
-        works = "[green]all[/]" if not wrong else "[yellow]some[/]" if len(wrong) < len(here.tools) else "[red]none[/]"
+        works = Text("some", "yellow") if len(wrong) < len(here.tools) else Text("none", "red")
+        works = works if wrong else Text("all", "green")
         reasons = {why: [language for language, other in wrong.items() if other == why] for why in wrong.values()}
         is_for_all = len(wrong) == len(here.tools) and len(reasons) == 1
         shown = [why if is_for_all else f"not {', '.join(languages)}: {why}" for why, languages in reasons.items()]
-        table.add_row(escape(machine), str(processors), works, escape("; ".join(shown)))
-    out().print(f"{len(machines)} machines; this one has halo-forge {installed_version()}\n", markup=False)
+        table.add_row(machine, str(processors), works, "; ".join(shown))
+    out().print(f"{len(machines)} machines; this one has halo-forge {installed_version()}\n")
     out().print(table)
     for level, count in (+niceness).items():
         out().print(f"\n{count} judge at niceness {level}; start Ray there with RAY_worker_niceness=0", soft_wrap=True)

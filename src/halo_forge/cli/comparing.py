@@ -8,10 +8,10 @@ from pathlib import Path
 
 from halo_forge.cli.arguments import checked_folder, checked_page, file_or_in_folder, write_file
 from halo_forge.cli.config import ks_as_given, parse_metrics
-from halo_forge.cli.reporting import files_of, load, write_reports
+from halo_forge.cli.reporting import files_of, write_reports
 from halo_forge.cli.terminal import err, note, out
 from halo_forge.cli.verbs.benchmark import CompareOptions
-from halo_forge.comparison import Comparison, compare
+from halo_forge.comparison import Comparison, gather, side_by_side
 from halo_forge.errors import StoreError, UserError, quote_path
 from halo_forge.report.comparison_formats import to_csv, to_json, to_latex, to_markdown
 from halo_forge.report.comparison_terminal import render
@@ -26,14 +26,16 @@ _UNBOUNDED = 10_000  # columns
 def compare_results(options: CompareOptions) -> None:
     """Compare results, then print the comparison and write the requested files."""
     ks, metrics = ks_as_given(options.k), parse_metrics(options.metrics)
-    results = load(options.results)
+    results, notes = gather(options.results)
+    for line in notes:
+        note(f"note: {line}")
     output = None
     if options.output is not None and options.output != "-":
         output = _checked_output(file_or_in_folder(options.output, "comparison.json"), results)
     page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
     if output is not None and page is not None and output.resolve() == page.resolve():
         raise UserError(f"--output and --html both name {quote_path(str(output))}; give them two files")
-    comparison = compare(results, baseline=options.baseline, ks=ks, metrics=metrics, force=options.force)
+    comparison = side_by_side(results, baseline=options.baseline, ks=ks, metrics=metrics, force=options.force)
     if output is not None:
         write_file(output, encode_document(to_json(comparison)))
     _print(comparison, "json" if options.output == "-" else options.format_)
@@ -56,7 +58,7 @@ def _checked_output(output: Path, results: Sequence[Result]) -> Path:
         except (OSError, ValueError, RecursionError):
             data = None
         if not isinstance(data, dict) or not is_comparison(data):
-            raise StoreError(f"{output} is no earlier comparison; choose another --output")
+            raise StoreError(f"{output} exists and is not an earlier comparison; choose another --output")
     return output
 
 
@@ -76,4 +78,4 @@ def _print(comparison: Comparison, output_format: str) -> None:
     console.file.write(text)
     for line in comparison.forced:
         err().print("forced: ", end="", style="bold red")
-        err().print(line, markup=False, soft_wrap=True)
+        err().print(line, soft_wrap=True)

@@ -42,8 +42,8 @@ def list_sets() -> None:
     out().print(table, soft_wrap=True)
     out().print(
         "\nOthers of the hub: OWNER/DATASET[:CONFIG][:SPLIT]. Your own: a .jsonl, .csv or .parquet file, one problem a "
-        "line (docs/formats.md).", markup=False,
-    )  # fmt: skip
+        "line (docs/formats.md)."
+    )
 
 
 def show_set(problem_set: str) -> None:
@@ -78,8 +78,8 @@ def show_problem(problem_set: str, problem_id: str) -> None:
         parts[f"expected output of case {number}"] = case.expected_output
     for name, text in parts.items():
         if text is not None:
-            console.print(f"\n[dim]{name}[/]")
-            console.print(text.rstrip("\n"), markup=False, soft_wrap=True)
+            console.print(f"\n{name}", style="dim")
+            console.print(text.rstrip("\n"), soft_wrap=True)
 
 
 def check_set(options: CheckOptions) -> int:
@@ -101,8 +101,8 @@ def check_set(options: CheckOptions) -> int:
         verdicts = list(pool.map(lambda pair: judge(judging.verifier, *pair), solutions))
     for verdict in verdicts:
         if not verdict.passed:
-            out().print(f"{verdict.problem_id}: {verdict.outcome.value}", style="bold red", markup=False)
-            out().print(verdict.detail, markup=False, soft_wrap=True)
+            out().print(f"{verdict.problem_id}: {verdict.outcome.value}", style="bold red")
+            out().print(verdict.detail, soft_wrap=True)
     passed = sum(verdict.passed for verdict in verdicts)
     out().print(f"{passed} of {len(verdicts)} reference solutions pass")
     if without := len(problems.problems) - len(verdicts):

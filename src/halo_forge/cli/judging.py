@@ -110,7 +110,7 @@ def open_judging(
         note(f"note: {line}")
     with contextlib.closing(open_sandbox(unsafe=options.unsafe, cancel=cancel)) as sandbox:
         if options.unsafe:
-            err().print("[bold red]no sandbox:[/] the programs will run with your own rights (--unsafe)")
+            err().print("no sandbox: the programs will run with your own rights (--unsafe)", style="bold red")
         context = JudgeContext(sandbox, limits, compile_flags, python)
         verifier = open_verifier(options.verifier, context)
         _check_commands(problems, options.verifier)

@@ -161,7 +161,7 @@ def download(title: str) -> Iterator[Callable[[int, int], None]]:
         err().print(title, markup=False)
         yield lambda done, total: None
         return
-    columns = (TextColumn("{task.description}"), BarColumn(30), DownloadColumn(), TransferSpeedColumn())
+    columns = (TextColumn("{task.description}", markup=False), BarColumn(30), DownloadColumn(), TransferSpeedColumn())
     with Progress(*columns, console=err()) as progress:
         task = progress.add_task(title, total=None)
         yield lambda done, total: progress.update(task, completed=done, total=total)

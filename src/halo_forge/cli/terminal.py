@@ -24,27 +24,27 @@ if TYPE_CHECKING:
 @functools.cache
 def out() -> Console:
     """The console for results, on standard output."""
-    from rich.console import Console
+    from halo_forge.report.console import TextConsole
 
-    class Out(Console):
+    class Out(TextConsole):
         def on_broken_pipe(self) -> None:
             """Raise the error, because `halo_forge.cli.app.run` handles it and exits with status 0."""
             raise BrokenPipeError
 
-    return Out(highlight=False)
+    return Out()
 
 
 @functools.cache
 def err() -> Console:
     """The console for progress, notes and errors, on standard error."""
-    from rich.console import Console
+    from halo_forge.report.console import TextConsole
 
-    return Console(stderr=True, highlight=False)
+    return TextConsole(stderr=True)
 
 
 def note(text: str) -> None:
     """Print one line to standard error."""
-    err().print(text, markup=False, soft_wrap=True)
+    err().print(text, soft_wrap=True)
 
 
 _SHORT = {"--samples": "-n", "--output": "-o"}

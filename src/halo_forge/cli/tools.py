@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from importlib.metadata import version
 
-from rich.markup import escape
+from rich.text import Text
 
 from halo_forge import __version__
 from halo_forge.cli.terminal import out
@@ -67,9 +67,9 @@ def list_verifiers() -> None:
     table = plain_table("verifier", "language", "works", "tools")
     with contextlib.closing(open_sandbox()) as sandbox:
         for check in _check_verifiers(sandbox):
-            works = "[green]yes[/]" if check.error is None else "[bold red]no[/]"
+            works = Text("yes", "green") if check.error is None else Text("no", "bold red")
             tools = ", ".join(check.tools) if check.error is None else check.error
-            table.add_row(check.verifier, check.language, works, escape(tools))
+            table.add_row(check.verifier, check.language, works, tools)
         judges = sorted(default_judges(JudgeContext(sandbox, Limits())).items())
         table.add_row(CUSTOM, "any", "", "the problem's own 'command' (docs/tests.md)")
         table.add_row(AUTO, "", "", ", ".join(f"{language}: {judge}" for language, judge in judges))
@@ -120,15 +120,15 @@ def run_doctor() -> int:
         )
     table = plain_table("", "works", "")
     for finding in findings:
-        works = "[green]yes[/]" if finding.works else "[yellow]no[/]"
-        table.add_row(escape(finding.what), works, escape(finding.shown))
+        works = Text("yes", "green") if finding.works else Text("no", "yellow")
+        table.add_row(finding.what, works, finding.shown)
     out().print(table)
     steps = [*advice, *(finding.fix for finding in findings if finding.fix is not None)]
     if steps:
         out().print("\nMissing. Install what you need (docs/engines.md helps with engines):")
     for step in dict.fromkeys(steps):
-        out().print(f"  {step}", markup=False, soft_wrap=True)
-    out().print(f"\nTo begin:\n{FIRST_RUN}", markup=False, soft_wrap=True, end="")
+        out().print(f"  {step}", soft_wrap=True)
+    out().print(f"\nTo begin:\n{FIRST_RUN}", soft_wrap=True, end="")
     return 1 if advice else 0
 
 

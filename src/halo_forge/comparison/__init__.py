@@ -6,7 +6,7 @@
 Limits: 5% significance and 95% intervals throughout. Differences within categories are shown but not tested.
 """
 
-from halo_forge.comparison.entry import compare, side_by_side
+from halo_forge.comparison.entry import compare, gather, side_by_side
 from halo_forge.comparison.types import Category, Change, Comparison, Method, Pair, Row
 
-__all__ = ["Category", "Change", "Comparison", "Method", "Pair", "Row", "compare", "side_by_side"]
+__all__ = ["Category", "Change", "Comparison", "Method", "Pair", "Row", "compare", "gather", "side_by_side"]

@@ -14,6 +14,7 @@ from halo_forge.errors import quote_path
 from halo_forge.metrics import mean_pass_at_k, mean_rate, rerun_standard_error
 from halo_forge.optional_metrics import Metric
 from halo_forge.result import ProblemCount, Result
+from halo_forge.results.caveats import caveats_of
 from halo_forge.types import UNCATEGORIZED, Estimate
 
 _LEVEL = 0.05
@@ -62,6 +63,7 @@ def _row(result: Result, names: Sequence[str], ks: Sequence[int], metrics: Seque
             rerun_se=dict.fromkeys(ks),
             metrics={metric.name: unknown for metric in metrics},
             compile_rate=result.rates["compile_rate"],
+            caveats=caveats_of(result),
         )
     chosen = [result.problems[name] for name in names]
     counts = [(problem.n, problem.c) for problem in chosen]
@@ -75,6 +77,7 @@ def _row(result: Result, names: Sequence[str], ks: Sequence[int], metrics: Seque
         rerun_se={k: rerun_standard_error(counts, k) for k in ks},
         metrics={metric.name: metric.mean(counts) for metric in metrics},
         compile_rate=_compile_rate(result, chosen),
+        caveats=caveats_of(result),
     )
 
 

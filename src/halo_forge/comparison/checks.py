@@ -77,12 +77,12 @@ def _problems(results: Sequence[Result]) -> Iterator[str]:
         lacking = next(result.missing + result.unscored for result in results if result.path == path)
         hint = f", where {lacking} samples are missing or not judged; run its command again" if lacking else ""
         yield (
-            f"other problems: of {len(every)} only {len(common)} are in all of them ({_shown(absent)} is not in "
+            f"different problems: only {len(common)} of {len(every)} are in all results ({_shown(absent)} is not in "
             f"{path}{hint})"
         )
     hashes = {name: {problems[name].hash for problems in known.values()} - {None} for name in common}
     if changed := [name for name in common if len(hashes[name]) > 1]:
-        yield f"other problems: same names with another content, {len(changed)} of {len(common)} ({_shown(changed[0])})"
+        yield f"different problems under the same ids: {len(changed)} of {len(common)} ({_shown(changed[0])})"
     totals = {result.path: result.total for result in results if result.total is not None}
     if len(known) < len(results) and len(set(totals.values())) > 1:
         yield _values_by_file("number of problems", totals)
@@ -101,7 +101,7 @@ def _packages(results: Sequence[Result]) -> Iterator[str]:
     if len(set(installed.values())) > 1:
         common = frozenset.intersection(*installed.values())
         yield _values_by_file(
-            "packages that not all have",
+            "packages that differ",
             {path: ", ".join(sorted(names - common)) or "none" for path, names in installed.items()},
         )
 
@@ -122,7 +122,9 @@ def _energies(results: Sequence[Result]) -> Iterator[str]:
         if result.energy_wh is not None
     }
     if len(set(parts.values()) - {""}) > 1:
-        yield _values_by_file("energy is not of the same parts", {path: part for path, part in parts.items() if part})
+        yield _values_by_file(
+            "energy was measured on different devices", {path: part for path, part in parts.items() if part}
+        )
 
 
 def _same_judge(results: Sequence[Result]) -> bool:
@@ -136,17 +138,13 @@ def _same_judge(results: Sequence[Result]) -> bool:
 def _unchecked(result: Result, decisive: Mapping[tuple[str, ...], str]) -> Iterator[str]:
     if result.problems is None:
         yield f"{result.path} holds totals only, no counts for each problem: it cannot be tested against the others"
-    if result.missing:
-        yield f"{result.path} is not complete: {result.missing} samples are missing"
-    if result.unscored:
-        yield f"{result.path}: {result.unscored} samples could not be judged; they are in no rate"
     unknown = dict.fromkeys(
         "limits" if path[0] == "limits" else label
         for path, label in decisive.items()
         if _setting(result, path) is _UNKNOWN
     )
     if unknown:
-        yield f"{result.path} does not say, so it was not checked: {', '.join(unknown)}"
+        yield f"{result.path} does not record these settings, so they were not checked: {', '.join(unknown)}"
 
 
 def _decisive(results: Sequence[Result]) -> dict[tuple[str, ...], str]:

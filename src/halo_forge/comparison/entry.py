@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -13,9 +14,10 @@ from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_
 from halo_forge.optional_metrics import Metric
 from halo_forge.problems.files import stem
 from halo_forge.result import Result
-from halo_forge.results.find import ResultSource, load_results, with_names
+from halo_forge.results.find import LoadedResults, ResultSource, load_results, results_below, with_names
 
 _SHOWN_OBSTACLES = 6
+_SHOWN_FILES = 6
 
 
 def compare(
@@ -37,37 +39,77 @@ def compare(
     Raises:
         UserError: a file is no result, there are fewer than two, or they are not comparable.
     """
-    results, notes = load_results(sources)
-    if len(results) < 2:
-        found = f"only {quote_path(results[0].path)}" if results else "no result"
-        raise ResultFileError(f"{found} to compare; name two result files or more, or a folder of them")
-    if isinstance(baseline, Result):
-        baseline = _name_of(baseline, results)
-    comparison = side_by_side(
-        results, baseline=None if baseline is None else os.fspath(baseline), ks=ks, metrics=metrics, force=force
-    )
+    results, notes = gather(sources)
+    comparison = side_by_side(results, baseline=baseline, ks=ks, metrics=metrics, force=force)
     return replace(comparison, remarks=(*notes, *comparison.remarks))
+
+
+def gather(sources: Sequence[ResultSource]) -> LoadedResults:
+    """The two or more results to compare, with notes on what was added or left out.
+
+    A single result is joined by the comparable ones in the folders below it: ``results/*.json`` matches
+    ``results/sft.json``, but not ``results/raft/cycle_1.json``.
+    """
+    results, notes = load_results(sources)
+    if not results:
+        raise ResultFileError("no result to compare; name two result files or more, or a folder of them")
+    below = results_below(results)
+    if len(results) > 1:
+        if below:
+            advice = "to compare them too, name them or their folder"
+            notes.append(f"left out, in the folders below: {_listed(below)}; {advice}")
+        return LoadedResults(results, notes)
+    (only,) = results
+    path = quote_path(only.path)
+    added = {file: found for file in below if (found := _comparable_with(only, file)) is not None}
+    others = _listed([file for file in below if file not in added])
+    if not added:
+        unfit = f" (not comparable with it, in the folders below: {others})" if others else ""
+        raise ResultFileError(f"only {path} to compare{unfit}; name two result files or more, or a folder of them")
+    notes.append(f"only {path} was named, so it is compared with the results in the folders below: {_listed([*added])}")
+    if others:
+        notes.append(f"left out, because they are not comparable with {path}: {others}")
+    return LoadedResults(with_names([only, *added.values()]), notes)
+
+
+def _comparable_with(result: Result, file: str) -> Result | None:
+    try:
+        (other,) = load_results([file]).results
+    except ResultFileError:
+        return None
+    return None if obstacles([result, other]) else other
+
+
+def _listed(files: Sequence[str]) -> str:
+    """The files, or their folders if there are many; the nearest first."""
+    names = list(map(quote_path, files))
+    if len(files) > _SHOWN_FILES:
+        folders = Counter(os.path.dirname(file) for file in sorted(files, key=lambda file: file.count(os.sep)))
+        names = [f"{count} in {quote_path(folder)}" for folder, count in folders.items()]
+    return ", ".join(names[:_SHOWN_FILES]) + (", and more" if len(names) > _SHOWN_FILES else "")
 
 
 def side_by_side(
     results: Sequence[Result],
     *,
-    baseline: str | None = None,
+    baseline: ResultSource | None = None,
     ks: Sequence[int] | None = None,
     metrics: Sequence[Metric] = (),
     force: bool = False,
 ) -> Comparison:
-    """Like `compare`, for a report: a single result will do, and `ks` defaults to those that all results have."""
+    """`compare` for results that are loaded. One will do, for its report; `ks` defaults to those that all have."""
     if not results:
         raise ResultFileError("no result to show; name a result file, or a folder of them")
     results = with_names(results)
     ks = _common_ks(results) if ks is None else ks
-    base = results[0].name if baseline is None else _find_baseline(baseline, results)
+    if isinstance(baseline, Result):
+        baseline = _name_of(baseline, results)
+    base = results[0].name if baseline is None else _find_baseline(os.fspath(baseline), results)
     against = obstacles(results)
     if against and not force:
         more = [f"and {len(against) - _SHOWN_OBSTACLES} more"] if len(against) > _SHOWN_OBSTACLES else []
         reasons = "; ".join([*against[:_SHOWN_OBSTACLES], *more])
-        raise ResultFileError(f"not comparable: {reasons}; --force compares them all the same")
+        raise ResultFileError(f"not comparable: {reasons}; --force compares them anyway")
     _check_ks(results, ks)
     return build_comparison(results, base, ks, metrics, against)
 
@@ -111,4 +153,4 @@ def _find_baseline(wanted: str, results: Sequence[Result]) -> str:
             return names[candidates.index(typed)]
     near = closest(wanted, names)
     advice = f"did you mean {quote_path(near)}?" if near is not None else f"there are {', '.join(names)}"
-    raise UserError(f"--baseline {quote_path(wanted)}: none of these results; {advice}")
+    raise UserError(f"--baseline {quote_path(wanted)}: not one of these results; {advice}")

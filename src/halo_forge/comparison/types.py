@@ -6,12 +6,12 @@ are "a minus b", also as fractions.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
 from halo_forge.result import Result
-from halo_forge.types import Estimate
+from halo_forge.types import Caveat, Estimate
 
 
 class Method(StrEnum):
@@ -43,6 +43,7 @@ class Row:
     rerun_se: Mapping[int, float | None]
     metrics: Mapping[str, Estimate]
     compile_rate: Estimate
+    caveats: tuple[Caveat, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,6 +130,11 @@ class Comparison:
         return self.ks[0]
 
     @property
+    def caveats(self) -> list[str]:
+        """What qualifies the scores, a sentence each."""
+        return caveat_lines((row.result.name, caveat) for row in self.rows for caveat in row.caveats)
+
+    @property
     def headline(self) -> str:
         """The answer in a sentence."""
         from halo_forge.report.comparison_text import headline
@@ -144,3 +150,11 @@ class Comparison:
     def against_baseline(self, name: str) -> Pair | None:
         """The pair of a row and the baseline; ``None`` for the baseline itself."""
         return next((pair for pair in self.pairs if (pair.a, pair.b) == (name, self.baseline)), None)
+
+
+def caveat_lines(caveats: Iterable[tuple[str, Caveat]]) -> list[str]:
+    """Each caveat once, after the names of the results that have it."""
+    names: dict[str, list[str]] = {}
+    for name, caveat in caveats:
+        names.setdefault(str(caveat), []).append(name)
+    return [f"{', '.join(who)}: {sentence}" for sentence, who in names.items()]

@@ -12,7 +12,7 @@ from typing import Annotated
 
 from pydantic import BeforeValidator, TypeAdapter, ValidationError
 
-from halo_forge.types import Estimate, JSONObject
+from halo_forge.types import Caveat, Estimate, JSONObject
 
 BASELINE, FINAL, SHAM = "baseline", "final", "sham"
 
@@ -38,6 +38,7 @@ class SampleFigures:
     pass_at_k: Mapping[int, Rate]
     strict_pass_at_1: Rate
     seconds: Number
+    caveats: tuple[Caveat, ...] = ()
 
     @property
     def pass_at_1(self) -> Estimate:

@@ -19,8 +19,9 @@ from halo_forge.hardware.session import decode_session
 from halo_forge.metrics import mean_pass_at_k, mean_rate, pass_at_k
 from halo_forge.raft.plan import CyclePaths, Plan, RunPaths
 from halo_forge.raft.training import TrainFigures, loss_start_and_end
-from halo_forge.result import HardwareFigures, ProblemCount
+from halo_forge.result import HardwareFigures, ProblemCount, Result
 from halo_forge.results import load_results
+from halo_forge.results.caveats import caveats_of
 from halo_forge.store import PhaseSpans, RunFiles, read_samples_file
 from halo_forge.types import Estimate, FinishReason, JSONObject, Outcome
 
@@ -77,6 +78,7 @@ def drawn_figures(result: Path) -> JSONObject:
         "seconds": data["timing"]["generation_time"],
         "hardware": hardware,
         "model": data["run"]["model"],
+        "caveats": [asdict(caveat) for caveat in caveats_of(Result.model_validate(data))],
     }
 
 

@@ -12,6 +12,7 @@ from dataclasses import asdict
 
 from halo_forge.comparison.types import Comparison, Pair, Row
 from halo_forge.report.comparison_text import against_baseline, comparison_table, headline, sentence, verdict
+from halo_forge.report.escaping import for_csv, for_latex, for_markdown, printable
 from halo_forge.results.result_file import COMPARISON
 from halo_forge.types import Estimate, JSONObject
 
@@ -60,6 +61,7 @@ def _row(row: Row) -> JSONObject:
         "energy_wh": result.energy_wh,
         "missing": result.missing,
         "unscored": result.unscored,
+        "caveats": [asdict(caveat) for caveat in row.caveats],
     }
 
 
@@ -96,16 +98,13 @@ def _bounds(low: float | None, high: float | None) -> list[float] | None:
     return None if low is None or high is None else [low, high]
 
 
-_LATEX = str.maketrans({
-    "\\": r"\textbackslash{}", "~": r"\textasciitilde{}", "^": r"\textasciicircum{}", "<": r"\textless{}",
-    ">": r"\textgreater{}", **{c: f"\\{c}" for c in "&%$#_{}"},
-})  # fmt: skip
-
-
 def to_csv(comparison: Comparison) -> str:
     """One line for each result, with unrounded fractions. Unknown values are empty."""
     text = io.StringIO()
-    rows = [dict(_numbers(comparison, row)) for row in comparison.rows]
+    rows = [
+        {key: for_csv(value) if isinstance(value, str) else value for key, value in _numbers(comparison, row)}
+        for row in comparison.rows
+    ]
     writer = csv.DictWriter(text, list(rows[0]), lineterminator="\n")
     writer.writeheader()
     writer.writerows(rows)
@@ -116,21 +115,21 @@ def to_markdown(comparison: Comparison) -> str:
     """The table, with the verdict below it."""
     rows = _one_line_rows(comparison)
     lines = [list(rows[0]), ["---", *["---:"] * (len(rows[0]) - 1)]]
-    lines += [[cell.replace("|", r"\|") for cell in row.values()] for row in rows]
+    lines += [[for_markdown(cell) for cell in row.values()] for row in rows]
     table = "".join(f"| {' | '.join(line)} |\n" for line in lines)
-    return table + "".join(f"\n{line}\n" for line in _verdicts(comparison))
+    return table + "".join(f"\n{for_markdown(line)}\n" for line in _verdicts(comparison))
 
 
 def to_latex(comparison: Comparison) -> str:
     """A tabular for the booktabs package. The verdict is in comments above it."""
     rows = _one_line_rows(comparison)
     lines = [
-        *(f"% {line}" for line in _verdicts(comparison)),
+        *(f"% {printable(line)}" for line in _verdicts(comparison)),
         rf"\begin{{tabular}}{{l{'r' * (len(rows[0]) - 1)}}}",
         r"\toprule",
-        " & ".join(map(_latex, rows[0])) + r" \\",
+        " & ".join(map(for_latex, rows[0])) + r" \\",
         r"\midrule",
-        *(" & ".join(map(_latex, row.values())) + r" \\" for row in rows),
+        *(" & ".join(map(for_latex, row.values())) + r" \\" for row in rows),
         r"\bottomrule",
         r"\end{tabular}",
     ]
@@ -140,6 +139,7 @@ def to_latex(comparison: Comparison) -> str:
 def _verdicts(comparison: Comparison) -> Iterator[str]:
     yield headline(comparison)
     yield from (line for _, line in against_baseline(comparison))
+    yield from (f"WARNING: {line}" for line in comparison.caveats)
     yield from (f"FORCED, not comparable: {line}" for line in comparison.forced)
     yield from (f"note: {line}" for line in comparison.remarks)
 
@@ -149,10 +149,6 @@ def _one_line_rows(comparison: Comparison) -> list[dict[str, str]]:
         {title: f"{cell.value} ({cell.below})" if cell.below else cell.value for title, cell in row.items()}
         for row in comparison_table(comparison)
     ]
-
-
-def _latex(text: str) -> str:
-    return text.translate(_LATEX)
 
 
 def _numbers(comparison: Comparison, row: Row) -> Iterator[tuple[str, object]]:
@@ -169,6 +165,7 @@ def _numbers(comparison: Comparison, row: Row) -> Iterator[tuple[str, object]]:
     yield from _estimate("compile_rate", row.compile_rate)
     yield from (("tokens", result.tokens.completion), ("generation_time", result.timing.generation_time))
     yield from (("verification_time", result.timing.verification_time), ("energy_wh", result.energy_wh))
+    yield "caveats", " ".join(map(str, row.caveats))
 
 
 def _estimate(name: str, estimate: Estimate) -> Iterator[tuple[str, object]]:

@@ -22,7 +22,7 @@ from halo_forge.report.comparison_text import (
     sides,
 )
 from halo_forge.report.comparison_text import Table as CellTable
-from halo_forge.report.terminal import plain_table, pluralise
+from halo_forge.report.terminal import plain_table, pluralise, warning
 
 _MOST_IN_CATEGORIES = 4  # maximum number of results side by side
 _WIDEST_NAME = 32
@@ -33,6 +33,8 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
     """The complete output, top to bottom. The width of `console` decides whether the table has to be split."""
     tables = fitted_tables(comparison_table(comparison), console)
     parts: list[RenderableType] = [Text(headline(comparison), "bold"), Text(), *tables, Text()]
+    if comparison.caveats:
+        parts += [*(warning(line) for line in comparison.caveats), Text()]
     parts += [Text(line) for line in _sentences(comparison)]
     if (foremost := _foremost(comparison)) is not None:
         parts += [Text(), *(Text(line) for line in sides(foremost))]
@@ -86,7 +88,7 @@ def _sentences(comparison: Comparison) -> Iterator[str]:
         if len(shown) == 1 and pair.difference is not None:
             yield rerun_sentence(pair)
     if len(shown) > 1:
-        yield f"All {len(comparison.pairs)} pairs, and the problems that changed sides: --format json, or --output FILE"
+        yield f"All {len(comparison.pairs)} pairs, with the problems that differ: --format json, or --output FILE"
 
 
 def _categories(comparison: Comparison) -> Table:

@@ -54,7 +54,7 @@ def headline(comparison: Comparison) -> str:
     if len(others) == 1:
         return _of_two(comparison, best, others[0])
     if _value(best, comparison.k) == _value(others[-1], comparison.k):
-        return f"No telling which is best: they all came out alike at pass@{comparison.k}."
+        return f"No telling which is best: they all scored the same at pass@{comparison.k}."
     apart = {row.result.name: _pair_of(comparison, best, row).distinguishable for row in others}
     sure = [name for name, clear in apart.items() if clear]
     unsure = [name for name, clear in apart.items() if not clear]
@@ -90,7 +90,7 @@ def against_baseline(comparison: Comparison) -> list[tuple[Pair, str]]:
 def rerun_sentence(pair: Pair) -> str:
     """How far the difference would move with new samples of the same problems."""
     if pair.rerun_se is None:
-        return "The interval is for new problems of this kind. For the same problems, too few samples each to tell."
+        return "The interval is for new problems of this kind. The noise of a rerun needs more samples to estimate."
     return (
         "The interval is for new problems of this kind. With the same problems and new samples, "
         f"the difference would move by ±{100 * _NORMAL * pair.rerun_se:.1f} pts (95%)."
@@ -103,7 +103,7 @@ def sides(pair: Pair) -> Iterator[str]:
         return
     yield (
         f"{pluralise(pair.problems, 'problem')}: {pair.a} passes more often on {pair.better}, "
-        f"less often on {pair.worse}, alike on {pair.equal}"
+        f"less often on {pair.worse}, equally often on {pair.equal}"
     )
     for who, other, changes in ((pair.a, pair.b, pair.gained), (pair.b, pair.a, pair.lost)):
         if changes:
@@ -126,7 +126,7 @@ def _of_two(comparison: Comparison, best: Row, other: Row) -> str:
             f"{best.result.name} is better than {other.result.name}: {format_points(gap)} pts at pass@{comparison.k}."
         )
     if gap == 0:
-        return f"No telling which is better: they came out alike at pass@{comparison.k}."
+        return f"No telling which is better: they scored the same at pass@{comparison.k}."
     return (
         f"No telling which is better: {best.result.name} came out {format_points(gap)} pts above {other.result.name} "
         f"at pass@{comparison.k}, and chance alone can do that."
@@ -149,7 +149,7 @@ def _consequence(pair: Pair, difference: float) -> str:
     if pair.problems == 1:
         return "One problem says nothing about others."
     if pair.smallest_gap is None:
-        same = "does equally well with both" if abs(difference) < 5e-4 else "differs by the same"
+        same = "scores the same with both" if abs(difference) < 5e-4 else "differs by the same amount"
         return f"Every problem {same}, so this run cannot say how many would be needed."
     reliable = (
         f"This run reliably detects gaps of {100 * pair.smallest_gap:.1f} pts or more"

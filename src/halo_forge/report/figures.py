@@ -6,6 +6,8 @@ Each figure is an SVG (with real text) and a PNG (300 dpi). Only drawing needs m
 from __future__ import annotations
 
 import io
+import textwrap
+import warnings
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -73,13 +75,21 @@ def outcome_counts(result: Result, evidence: Evidence) -> OutcomeCounts | None:
 
 
 if TYPE_CHECKING:
+    from matplotlib.artist import Artist
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
 _WIDTH = 5.5  # inches: the width of a text column
 _LEGEND_LINE = 0.2
 _MOST_WITHIN = 4  # maximum number of names in a legend inside the axes
-_SETTINGS = {"svg.fonttype": "none", "svg.hashsalt": "halo-forge", "font.size": 9, "text.parse_math": False}
+_SETTINGS = {
+    "svg.fonttype": "none",
+    "svg.hashsalt": "halo-forge",
+    "font.size": 9,
+    "text.parse_math": False,
+    "text.usetex": False,
+}
+_LONGEST_LINE = 40  # characters of a name; a longer one leaves no room for the axes
 # Distinguishable with most kinds of colour blindness, and in print (Okabe and Ito).
 _COLOURS = ("#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#555555", "#a08a00")
 _STYLES = ("-", "--", "-.", ":")
@@ -106,7 +116,8 @@ def figures(comparison: Comparison, evidences: Sequence[Evidence]) -> Iterator[t
     """File names with their contents. Each row has its evidence, in the same order."""
     import matplotlib
 
-    with matplotlib.rc_context(_SETTINGS):
+    fonts = _fonts_for("".join(row.result.name for row in comparison.rows))
+    with matplotlib.rc_context({**_SETTINGS, "font.family": fonts}):
         drawn = [curve for curve in curves(comparison) if curve.points]
         if drawn:
             yield from _files("pass_at_k", _curves(drawn))
@@ -116,11 +127,31 @@ def figures(comparison: Comparison, evidences: Sequence[Evidence]) -> Iterator[t
             yield from _files("outcomes", _outcomes(bars))
 
 
+def _fonts_for(text: str) -> list[str]:
+    """The default font, and installed ones for the characters that it lacks, such as Chinese ones."""
+    from matplotlib import font_manager
+
+    families = ["sans-serif"]
+    default = font_manager.get_font(font_manager.findfont(font_manager.FontProperties(family=families)))
+    lacking = set(map(ord, text)) - default.get_charmap().keys()
+    for font in font_manager.fontManager.ttflist if lacking else ():
+        is_plain = font.style == "normal" and font.weight == 400 and not font.name.startswith("Last Resort")
+        if is_plain and (has := lacking & font_manager.get_font(font.fname).get_charmap().keys()):
+            families.append(font.name)
+            lacking -= has
+    return families
+
+
+def _label(name: str) -> str:
+    return textwrap.fill(name, _LONGEST_LINE)
+
+
 def _curves(drawn: Sequence[Curve]) -> Figure:
     outside = len(drawn) > _MOST_WITHIN
     figure, axes = _axes(3.4 + (_LEGEND_LINE * len(drawn) if outside else 0.0))
-    for number, curve in enumerate(drawn):
-        _curve(axes, curve, number, len(drawn))
+    # The legend gets its labels directly: on its own it leaves out those that begin with an underscore.
+    handles = [_curve(axes, curve, number, len(drawn)) for number, curve in enumerate(drawn)]
+    labels = [_label(curve.name) for curve in drawn]
     axes.set_xlabel("k")
     axes.set_ylabel("pass@k (%)")
     axes.set_ylim(bottom=0)
@@ -133,13 +164,13 @@ def _curves(drawn: Sequence[Curve]) -> Figure:
         axes.set_xticks([])
         axes.set_xlabel("pass@1")
     if outside:
-        figure.legend(loc="outside upper center", frameon=False)
+        figure.legend(handles, labels, loc="outside upper center", frameon=False)
     else:
-        axes.legend(frameon=False)
+        axes.legend(handles, labels, frameon=False)
     return figure
 
 
-def _curve(axes: Axes, curve: Curve, number: int, of: int) -> None:
+def _curve(axes: Axes, curve: Curve, number: int, of: int) -> Artist:
     known = [(k, 100 * e.value, e.low, e.high) for k, e in curve.points.items() if e.value is not None]
     shade, style = _COLOURS[number % len(_COLOURS)], _STYLES[number // len(_COLOURS) % len(_STYLES)]
     bounded = [(k, 100 * low, 100 * high) for k, _, low, high in known if low is not None and high is not None]
@@ -147,13 +178,13 @@ def _curve(axes: Axes, curve: Curve, number: int, of: int) -> None:
         aside = 0.03 * (number - (of - 1) / 2)
         _, value, low, high = known[0]
         errors = None if low is None or high is None else [[value - 100 * low], [100 * high - value]]
-        axes.errorbar([1 + aside], [value], yerr=errors, fmt="o", color=shade, capsize=3, label=curve.name)
-        return
+        return axes.errorbar([1 + aside], [value], yerr=errors, fmt="o", color=shade, capsize=3).lines[0]
     ks = [k for k, *_ in known]
-    axes.plot(ks, [value for _, value, _, _ in known], style, color=shade, marker="o", markersize=3, label=curve.name)
+    (line,) = axes.plot(ks, [value for _, value, _, _ in known], style, color=shade, marker="o", markersize=3)
     if bounded:
         at, lows, highs = ([point[i] for point in bounded] for i in range(3))
         axes.fill_between(at, lows, highs, color=shade, alpha=0.15 if of <= _MOST_WITHIN else 0.05, linewidth=0)
+    return line
 
 
 def _outcomes(bars: Sequence[OutcomeCounts]) -> Figure:
@@ -165,7 +196,7 @@ def _outcomes(bars: Sequence[OutcomeCounts]) -> Figure:
             places = range(len(bars))
             axes.barh(places, shares, left=left, color=shade, height=0.62, label=outcome.value.replace("_", " "))
             left = [a + b for a, b in zip(left, shares, strict=True)]
-    axes.set_yticks(range(len(bars)), [bar.name for bar in bars])
+    axes.set_yticks(range(len(bars)), [_label(bar.name) for bar in bars])
     axes.invert_yaxis()
     axes.set_xlim(0, 100)
     axes.set_xlabel("samples (%)")
@@ -185,5 +216,7 @@ def _axes(height: float) -> tuple[Figure, Axes]:
 def _files(name: str, figure: Figure) -> Iterator[tuple[str, bytes]]:
     for ending, metadata in (("svg", {"Date": None}), ("png", {"Software": None})):
         content = io.BytesIO()
-        figure.savefig(content, format=ending, dpi=300, metadata=metadata)
+        with warnings.catch_warnings():
+            warnings.filterwarnings("ignore", "Glyph .* missing")  # no installed font has it; the SVG still does
+            figure.savefig(content, format=ending, dpi=300, metadata=metadata)
         yield f"{name}.{ending}", content.getvalue()

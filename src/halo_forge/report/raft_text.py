@@ -9,12 +9,13 @@ from typing import TYPE_CHECKING
 
 from rich.text import Text
 
+from halo_forge.comparison.types import caveat_lines
 from halo_forge.raft.enums import Dropped
 from halo_forge.raft.record import BASELINE, SHAM, Cycle, Difference, RaftRun, SampleFigures, read_run
 from halo_forge.raft.summary import BETTER, UNDECIDED, WORSE
 from halo_forge.report.comparison_terminal import fitted_tables
 from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, energy_cell, format_p, format_points, rate_cell
-from halo_forge.report.terminal import format_percent, format_seconds, pluralise
+from halo_forge.report.terminal import format_percent, format_seconds, pluralise, warning
 from halo_forge.types import Estimate, JSONObject
 
 FEW = 30  # test problems; with fewer, hardly any gain can be distinguished from chance
@@ -37,7 +38,7 @@ def headroom(run: RaftRun) -> tuple[str, str] | None:
     if best.value is None or now.value is None:
         return None
     return f"{100 * (best.value - now.value):.1f} points", (
-        f"the baseline's pass@{most} {format_percent(best)} less its pass@1 {format_percent(now)}"
+        f"the baseline's pass@{most} {format_percent(best)} minus its pass@1 {format_percent(now)}"
     )
 
 
@@ -87,17 +88,26 @@ def sentences(run: RaftRun) -> Iterator[str]:
 
 
 def warnings(run: RaftRun) -> Iterator[str]:
-    """Reasons to doubt the differences."""
+    """Reasons to doubt the numbers. Of the cycles' caveats, each further kind is shown once, for the latest cycle."""
+    tested = [(name, caveat) for name, test in run.tests.items() for caveat in test.caveats]
+    trained = {
+        caveat.kind: (name, caveat)
+        for cycle in run.cycles
+        for name, figures in ((f"dev problems after {cycle.name}", cycle.dev), (cycle.name, cycle.drawn))
+        for caveat in (() if figures is None else figures.caveats)
+        if all(caveat.kind != other.kind for _, other in tested)
+    }
+    yield from caveat_lines([*tested, *trained.values()])
     for pair, why in run.apart.items():
         yield (
-            f"{pair_in_words(pair)}: not measured alike ({'; '.join(why)}), so nothing is said of the weights; begin "
-            "anew with --fresh, or test both with benchmark run"
+            f"{pair_in_words(pair)}: not measured alike ({'; '.join(why)}), so the difference may not come from "
+            "training; start again with --fresh, or test both with benchmark run"
         )
 
 
 def _choice(run: RaftRun) -> str:
     if run.problems["dev"]:
-        rule = f"which has the best pass@1 on {pluralise(run.problems['dev'], 'dev problem')} (of equals the later)"
+        rule = f"which has the best pass@1 on {pluralise(run.problems['dev'], 'dev problem')} (the later one in a tie)"
         return f"The final model is that of cycle {run.chosen_cycle} of {len(run.cycles)}, {rule}."
     return f"The final model is that of cycle {run.chosen_cycle}, the last one: there are no dev problems to choose by."
 
@@ -111,7 +121,7 @@ def _about_tests(run: RaftRun) -> Iterator[str]:
     count = sum(map(len, run.differences.values()))
     yield (
         f"Differences are paired by problem; problems of one concept are one observation. Each of the {count} is "
-        "tested by itself: of 20 that are nothing but luck, about one looks real."
+        "tested separately, so about one in 20 chance differences looks real."
     )
 
 
@@ -204,10 +214,12 @@ class _Shown:
             for table in fitted_tables(rows, console) if rows else ():
                 yield Text()
                 yield table
+        if doubts := list(warnings(run)):
+            yield Text()
+            yield from map(warning, doubts)
         for pair, found in run.differences.items():
             yield Text()
             yield Text(pair_in_words(pair), "bold")
             yield from (Text(f"  {difference_in_words(one)}", _VERDICT_STYLES.get(one.verdict, "")) for one in found)
         yield Text()
-        yield from (Text(line, "red") for line in warnings(run))
         yield from map(Text, sentences(run))

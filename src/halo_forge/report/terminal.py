@@ -120,7 +120,12 @@ def _rates(result: Result) -> Table:
 def _caveats(result: Result) -> Iterator[Text]:
     if caveats := caveats_of(result):
         yield Text()
-        yield from (Text.assemble(("WARNING: ", "bold red"), str(caveat)) for caveat in caveats)
+        yield from (warning(str(caveat)) for caveat in caveats)
+
+
+def warning(sentence: str) -> Text:
+    """A line that qualifies a score."""
+    return Text.assemble(("WARNING: ", "bold red"), sentence)
 
 
 def _rate(name: str, k: int, estimate: Estimate, words: str) -> tuple[Text, Text, str, str]:

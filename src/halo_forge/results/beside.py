@@ -52,7 +52,7 @@ def evidence_of(result: Result) -> Evidence:
     try:
         files = RunFiles.of(Path(result.path.removesuffix(_SAMPLES)))
     except HaloForgeError:
-        return Evidence(gaps=(f"{quote_path(result.path)} is of no run that samples could lie beside.",))
+        return Evidence(gaps=(f"{quote_path(result.path)} is not the result of a run, so it has no samples.",))
     gaps: list[str] = []
     missing: list[str] = []
     tasks = {task.id: task for task in _tasks(files.problems, missing)}
@@ -73,7 +73,7 @@ def _mismatch(result: Result, answers: tuple[Answer, ...]) -> Iterator[str]:
     counts = {} if result.problems is None else result.problems
     other = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
     if other:
-        yield f"The samples are not those of this result: {other} of {len(counts)} problems have other counts."
+        yield f"The samples do not belong to this result: the counts of {other} of {len(counts)} problems differ."
 
 
 def _answers(path: Path, scope: Scope | None, gaps: list[str]) -> Iterator[Answer]:

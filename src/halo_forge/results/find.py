@@ -5,11 +5,14 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.problems.files import Source, open_file, read_text, stem
+from halo_forge.raft.record import is_summary
 from halo_forge.result import Result
 from halo_forge.results.result_file import (
     is_comparison,
@@ -24,6 +27,9 @@ ResultSource = Result | str | os.PathLike[str]
 
 _RUN = ".run.json"
 _DEEPEST = 4  # levels of folders that are searched below the named one
+_MOST_ENTRIES = 5_000
+_HEAD = 512  # bytes
+_RESULT_START = re.compile(rb'\s*\{\s*"total":[^{]*"pass_at_k"')
 _LARGEST = 256 * 1024 * 1024  # bytes; larger files in a folder are skipped
 
 
@@ -59,26 +65,44 @@ def load_results(sources: Sequence[ResultSource]) -> LoadedResults:
 
 def _load(path: str, loaded: LoadedResults) -> None:
     if path.endswith(_RUN) and os.path.isfile(path):
-        result = path.removesuffix(_RUN) + ".json"
-        if not os.path.exists(result):
-            loaded.notes.append(f"{quote_path(path)} is of a run that has no result yet; run its command again")
+        result = path.removesuffix(_RUN)
+        if not os.path.exists(f"{result}.json") and not os.path.isfile(result):
+            loaded.notes.append(f"{quote_path(path)} belongs to a run that has no result yet; run its command again")
         return
     source = Source(path, ResultFileError)
     with open_file(path, source, wanted="a result file, or a folder of them") as stream:
-        if ".jsonl" in os.path.basename(path):
+        if _has_sample_lines(path):
             loaded.results.append(read_sample_lines(stream, source))
             return
         data = parse_object(read_text(stream, source), source)
     if is_comparison(data):
-        loaded.notes.append(f"{quote_path(path)} is an earlier comparison, no result; passed over")
+        loaded.notes.append(f"{quote_path(path)} is an earlier comparison, not a result; skipped")
+    elif is_summary(data):
+        loaded.notes.append(f"{quote_path(path)} is the summary of a RAFT run, not a result; skipped")
     else:
         loaded.results.append(read_result(data, source))
+
+
+def _has_sample_lines(path: str) -> bool:
+    """Whether a file has a line for each sample. Its name is not enough, since --output takes any name."""
+    return ".jsonl" in os.path.basename(path) and not _begins_like_result(Path(path))
+
+
+def _begins_like_result(path: Path) -> bool:
+    """Whether a file begins as the results that halo-forge writes do. Pipes are left unread."""
+    try:
+        if not path.is_file():
+            return False
+        with path.open("rb") as file:
+            return _RESULT_START.match(file.read(_HEAD)) is not None
+    except OSError:
+        return False
 
 
 def _folder(path: str) -> list[str]:
     """The result files under a folder, sorted by name, with numbers in numerical order."""
     found = sorted(_results_under(Path(path), _DEEPEST), key=_natural)
-    found = [file for file in found if file.endswith(".json")] or found  # a .jsonl file belongs to the result beside it
+    found = [file for file in found if not _has_sample_lines(file)] or found  # lines belong to the result beside them
     if not found:
         unfinished = next(Path(path).rglob(f"*{_RUN}"), None)
         advice = "name the result files themselves"
@@ -92,12 +116,10 @@ def _results_under(folder: Path, depth: int) -> Iterator[str]:
     try:
         entries = list(folder.iterdir())
     except OSError as fault:
-        raise ResultFileError(f"{quote_path(str(folder))}: cannot be looked into: {fault.strerror}") from None
+        raise ResultFileError(f"{quote_path(str(folder))}: cannot be read: {fault.strerror}") from None
     for entry in entries:
-        if entry.name.startswith("."):
-            continue
         if entry.is_dir():
-            if depth:
+            if depth and not entry.name.startswith("."):
                 yield from _results_under(entry, depth - 1)
         elif _may_be_result(entry):
             yield str(entry)
@@ -105,14 +127,52 @@ def _results_under(folder: Path, depth: int) -> Iterator[str]:
 
 def _may_be_result(path: Path) -> bool:
     """Whether a file that was found in a folder is a result, or a ``NAME_results.jsonl``."""
-    if path.name.endswith("_results.jsonl"):
-        return True
-    if path.suffix != ".json" or path.name.endswith(_RUN):
+    if path.name.endswith(_RUN):
         return False
+    if not _is_output_of_run(path):
+        if path.name.startswith("."):
+            return False
+        if path.suffix != ".json":
+            return path.name.endswith("_results.jsonl")
     try:
         return path.is_file() and path.stat().st_size <= _LARGEST and looks_like_result(path.read_bytes())
     except OSError:
         return False
+
+
+def _is_output_of_run(path: Path) -> bool:
+    return os.path.exists(str(path).removesuffix(".json") + _RUN)
+
+
+def results_below(results: Sequence[Result]) -> list[str]:
+    """Other result files, in the folders below those of `results`. A shell pattern such as ``*.json`` misses them.
+
+    Nobody asked for this search, and the folder may be a home directory. So it reads only the beginning of files, never
+    fails, and stops after `_MOST_ENTRIES` files and folders.
+    """
+    named = {os.path.realpath(result.path) for result in results}
+    folders = dict.fromkeys(Path(result.path).parent for result in results if os.path.isfile(result.path))
+    entries = islice((file for folder in folders for file in _entries_below(folder)), _MOST_ENTRIES)
+    found = {
+        os.path.realpath(file): str(file)
+        for file in entries
+        if (file.suffix == ".json" or _is_output_of_run(file)) and _begins_like_result(file)
+    }
+    return sorted((file for real, file in found.items() if real not in named), key=_natural)
+
+
+def _entries_below(top: Path) -> Iterator[Path]:
+    """What the folders below `top` contain, nearest first."""
+    folders = [top]
+    for depth in range(_DEEPEST + 1):
+        parents, folders = folders, []
+        for parent in parents:
+            with suppress(OSError), os.scandir(parent) as entries:
+                for entry in entries:
+                    if entry.is_dir() and not entry.name.startswith("."):
+                        folders.append(Path(entry.path))
+                    if depth:
+                        yield Path(entry.path)
 
 
 def _natural(path: str) -> list[tuple[int, str]]:

@@ -59,11 +59,11 @@ def read_result(data: JSONObject, source: Source) -> Result:
         UserError: of the type that `source` sets; the object is not a result, or one of its keys is wrong.
     """
     if _RESULT_KEY not in data:
-        raise source.bad(f"no result: it has no {quote(_RESULT_KEY)}; name a file that benchmark run or score wrote")
+        raise source.bad(f"not a result: it has no {quote(_RESULT_KEY)}; name a file that benchmark run or score wrote")
     try:
         result = Result.model_validate({**data, "path": source.name, "name": source.name})
     except ValidationError as error:
-        raise source.bad(f"{error_message(error)}; mend it or make the result again") from None
+        raise source.bad(f"{error_message(error)}; correct it, or run its command again") from None
     if result.problems is not None and not result.problems:
         raise source.bad("'problems' is empty: no sample was judged; run its command again")
     return result
@@ -101,7 +101,7 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
             tally.first = (place, passed)
         tally.compiled = _add(tally.compiled, record.data.get("compiled"))
     if not tallies:
-        raise source.bad("no judged sample is in it; name a NAME_results.jsonl, or a result file")
+        raise source.bad("it has no judged sample; name a NAME_results.jsonl, or a result file")
     return Result(
         path=source.name,
         name=source.name,
@@ -123,7 +123,9 @@ def _problem(record: Record, source: Source) -> str:
             if isinstance(name, str) and name.isprintable():
                 return name
             raise source.bad(f"'{key}' must be a string of one line, not {json_type(name)}; correct it", record)
-    raise source.bad("no 'task_id': no sample with its verdict; name a NAME_results.jsonl, or a result file", record)
+    raise source.bad(
+        "no 'task_id', so this is not a judged sample; name a NAME_results.jsonl, or a result file", record
+    )
 
 
 def _passed(record: Record, source: Source) -> bool | None:

@@ -91,7 +91,6 @@ def list_models() -> None:
     out().print(
         "\nYour own: --model FILE.gguf, a model's or an adapter's directory, a hub id, or a server: "
         "--model http://localhost:8000/v1",
-        markup=False,
     )
 
 
@@ -107,12 +106,12 @@ def pull(name: Annotated[str, typer.Argument(metavar="MODEL", help="A built-in o
 
     source = find_model(name)
     if source.hub_id is not None:
-        out().print(str(hub.fetch(source.hub_id)), markup=False, soft_wrap=True)
+        out().print(str(hub.fetch(source.hub_id)), soft_wrap=True)
         return
     if source.built_in is None:
         raise UserError(f"'{name}' is here or at a server; only {', '.join(MODELS)} and hub ids are fetched")
     with stoppable() as cancel:
-        out().print(str(pulled(source.built_in, cancel)), markup=False, soft_wrap=True)
+        out().print(str(pulled(source.built_in, cancel)), soft_wrap=True)
 
 
 verifiers = typer.Typer(no_args_is_help=True, help="See what can be judged on this machine.")

@@ -29,10 +29,10 @@ from halo_forge import __version__
 from halo_forge.comparison.types import Comparison
 from halo_forge.raft.record import RaftRun
 from halo_forge.report.comparison_text import Cell
+from halo_forge.report.escaping import printable
 from halo_forge.report.html.build import Content, build
 from halo_forge.report.html.charts import colour
 from halo_forge.report.html.packing import pack
-from halo_forge.report.html.parts import printable
 from halo_forge.report.html.raft import raft_content
 from halo_forge.report.terminal import OUTCOME_MEANINGS
 from halo_forge.results.beside import Evidence

@@ -24,7 +24,6 @@ from halo_forge.report.html.effort import effort_section, hardware_section
 from halo_forge.report.html.parts import Section, Table
 from halo_forge.report.terminal import format_interval, format_percent, pluralise
 from halo_forge.results.beside import Evidence
-from halo_forge.results.caveats import caveats_of
 from halo_forge.types import Estimate, Outcome
 
 _LONGEST_SETTING = 160
@@ -132,8 +131,8 @@ def _warnings(comparison: Comparison) -> Iterator[str]:
     if comparison.forced:
         yield "FORCED: these results are not comparable."
         yield from comparison.forced
+    yield from comparison.caveats
     for result in (row.result for row in comparison.rows):
-        yield from (f"{result.name}: {caveat}" for caveat in caveats_of(result))
         if result.setting("sandbox", "tier") == "unsafe":
             yield f"{result.name}: NO SANDBOX was used; these programs ran with their user's own rights"
 
@@ -165,7 +164,7 @@ def _outcomes(rows: Sequence[Row], evidences: Sequence[Evidence]) -> Section | N
         counts = {name: bar.counts.get(outcome, 0) for outcome, name in present.items()}
         table.append({"": bar.name, **{name: Cell(f"{n:,}", f"{n / bar.total:.1%}") for name, n in counts.items()}})
     return Section(
-        "outcomes", "Outcomes", [charts.outcome_chart(bars)], "What became of the samples.", table,
+        "outcomes", "Outcomes", [charts.outcome_chart(bars)], "How the samples were judged.", table,
         legend=[(f"o-{outcome.value}", name) for outcome, name in present.items()],
     )  # fmt: skip
 

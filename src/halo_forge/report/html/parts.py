@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from markupsafe import Markup, escape
 
 from halo_forge.report.comparison_text import Cell
+from halo_forge.report.escaping import printable
 
 Table = Sequence[Mapping[str, str | Cell]]
 """Cells by row and title. A `Cell` has a second line. Markup is inserted unescaped."""
@@ -54,11 +55,6 @@ def element(name: str, *content: str, **attributes: str | float) -> Markup:
     )
     inner = Markup("").join(text if isinstance(text, Markup) else printable(text) for text in content)
     return Markup("<{0}{1}>{2}</{0}>").format(Markup(name), attributes_, inner)
-
-
-def printable(text: str) -> str:
-    """The text with invisible and direction-changing characters escaped, so that it is exactly what it looks like."""
-    return text if text.isprintable() else "".join(c if c.isprintable() else f"\\u{ord(c):04x}" for c in text)
 
 
 def text_lines(text: str) -> Markup:

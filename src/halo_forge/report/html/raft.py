@@ -86,7 +86,7 @@ def _sections(run: RaftRun) -> Iterator[Section]:
     if shown := run.cycles[run.chosen_cycle - 1].shown:
         texts = [(f"{name}, drawn in cycle {n}", text_lines(truncate(text, _LONGEST_TEXT))) for name, n, text in shown]
         note = f"Two of the samples that cycle {run.chosen_cycle} was trained on."
-        yield Section("samples-kept", "What was learnt from", note=note, texts=texts)
+        yield Section("samples-kept", "Training examples", note=note, texts=texts)
 
 
 def _rates(run: RaftRun) -> Iterator[Section]:
@@ -102,10 +102,10 @@ def _rates(run: RaftRun) -> Iterator[Section]:
     if chart:
         table: Table = [{"": name, **{title: rate_cell(e) for title, e in found}} for name, found in groups]
         note = (
-            "Dev problems are other ones than the test problems, so only what stands on one kind can be held together."
+            "Dev and test problems differ: compare the cycles with each other, and the final model with the baseline."
         )
         legend = _legend([title for title, _ in groups[0][1]])
-        yield Section("rates", "Before, between and after", [chart], note, table, legend=legend)
+        yield Section("rates", "Before, during and after training", [chart], note, table, legend=legend)
 
 
 def _legend(names: Sequence[str]) -> list[tuple[str, str]]:

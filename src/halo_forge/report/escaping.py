@@ -1,0 +1,53 @@
+"""Makes text safe to put into a CSV file, Markdown or LaTeX, so that a name is shown as it is and never interpreted."""
+
+from __future__ import annotations
+
+import re
+
+_FORMULA_STARTS = ("=", "+", "-", "@")
+_MARKDOWN = re.compile(
+    r"""[\\`*|~$]
+    | (?<![^\W_])_ | _(?![^\W_])   # an underscore within a word is no emphasis
+    | \](?=[(\[:]) | \[(?=[!^])    # brackets alone are no link
+    """,
+    re.VERBOSE,
+)
+_BLOCK_START = re.compile(r"^(?=[#>]|[+-](?:\s|-|$))|^\d+(?=[.)](?:\s|$))")  # of a heading, a quotation or a list
+_LATEX = str.maketrans(
+    {
+        "\\": r"\textbackslash{}",
+        "~": r"\textasciitilde{}",
+        "^": r"\textasciicircum{}",
+        "<": r"\textless{}",
+        ">": r"\textgreater{}",
+        "|": r"\textbar{}",
+        "`": r"\textasciigrave{}",
+        # After the \\ that ends a row, these two would be read as its arguments.
+        "[": "{[}",
+        "*": "{*}",
+        **{character: f"\\{character}" for character in "&%$#_{}"},
+    }
+)
+
+
+def printable(text: str) -> str:
+    """The text with invisible and direction-changing characters escaped, so that it is exactly what it looks like."""
+    return text if text.isprintable() else "".join(c if c.isprintable() else f"\\u{ord(c):04x}" for c in text)
+
+
+def for_csv(text: str) -> str:
+    """A text cell. A spreadsheet would run one that begins like a formula, unless an apostrophe comes first."""
+    text = printable(text)
+    return f"'{text}" if text.lstrip().startswith(_FORMULA_STARTS) else text
+
+
+def for_markdown(text: str) -> str:
+    """One line of GitHub's Markdown, for a table's cell or a paragraph."""
+    text = _MARKDOWN.sub(r"\\\g<0>", printable(text).strip())
+    text = _BLOCK_START.sub(r"\g<0>\\", text, count=1)
+    return text.replace("&", "&amp;").replace("<", "&lt;")
+
+
+def for_latex(text: str) -> str:
+    """Text for a table's cell. Two hyphens stay two, instead of becoming a dash."""
+    return re.sub("-(?=-)", "-{}", printable(text).translate(_LATEX))
