@@ -12,8 +12,8 @@ from typing import Any, cast
 import pytest
 
 from halo_forge.verifiers import extract
-from halo_forge.verifiers.extract import MAX_CHARACTERS, blocks, choice, extract_code
-from halo_forge.verifiers.extract.blocks import LITERAL
+from halo_forge.verifiers.extract import MAX_CHARACTERS, blocks, choice, code, extract_code, literals, turn
+from halo_forge.verifiers.extract.literals import LITERAL
 from halo_forge.verifiers.extract.syntax import NAMES, PROSE, START, WEAK
 
 # One unit each; n of them in a row. Quadratic work shows as four times the cost for twice the text.
@@ -32,6 +32,10 @@ PATHOLOGICAL = {
     "opening tags on lines": "<think>\n",
     "closing tags": "</think>",
     "tag pairs": "<think></think>",
+    "boxes": "<|begin_of_box|>a\n",
+    "closed boxes": "<|begin_of_box|>\nx = 1\ny = 2\n<|end_of_box|>",
+    "programs between markers": "[BEGIN]\nx = [DONE]\n```\n",
+    "short closing fences": "````python\nx = 1\n```\n",
     "markers": "</s> ",
     "ended turns": "<|im_end|> ",
     "quoted markers": "`<|im_end|>` ",
@@ -81,7 +85,7 @@ def cost(text: str, language: str, monkeypatch: pytest.MonkeyPatch) -> tuple[int
         for table in (START, WEAK, NAMES, PROSE, LITERAL):
             for key, pattern in table.items():
                 patch.setitem(table, key, cast("re.Pattern[str]", Counting(pattern, travelled)))
-        for module in (extract, blocks, choice):
+        for module in (extract, blocks, choice, code, literals, turn):
             for name, pattern in vars(module).copy().items():
                 if isinstance(pattern, re.Pattern):
                     patch.setattr(module, name, Counting(pattern, travelled))
@@ -123,7 +127,8 @@ LONG_LINES = [
     ("let ", "a:", ""), ('x = "', '\\"', ""), ("/*", "*", ""), ("`", "\\`", ""), ("(", "[", ""),
     ("- ", "`a`", ""), ("", "a ", ""), ("[", "a(", "x"), ("*", "a", ""), ("for a:", "a:", ""), ("sort", " a", ""),
     ("", "f(", ""), ("", "f ", "{"), ("", "() ", "="), ("{", "{a} ", ""), ("", "for ", ""),
-    ("<answer>", "</answer> ", "x"),
+    ("<answer>", "</answer> ", "x"), ("for a = ", "to", ""), ("if ", " then", "x"), ("<|", "a|", ""),
+    ("", "<|a|>", "x"),
 ]  # fmt: skip
 IN_A_CHILD = """
 import json, resource, signal, sys

@@ -5,7 +5,7 @@ and special tokens. ``None`` means that it contains no code. Nothing is executed
 the answer, or several parts of it joined together. The only things removed are the byte order mark, CR before LF, outer
 blank lines, and the indentation or quote marks of the fence.
 
-This module removes the text around the actual answer: reasoning before it, and special tokens with the text after them.
+`turn` removes the text around the actual answer: reasoning before it, and special tokens with the text after them.
 `blocks` finds the code, and `choice` decides which block is the program. The patterns of all languages are in `syntax`.
 A program in a different language is the last resort, because it is what the model answered.
 
@@ -23,106 +23,15 @@ fence stop after a fixed number of fences.
 from __future__ import annotations
 
 import hashlib
-import re
 import threading
 from dataclasses import dataclass
 
 from halo_forge.languages import Language
 from halo_forge.types import Outcome, Problem, Sample, SampleForm
-from halo_forge.verifiers.extract.blocks import literal_at, parse_blocks, strip_blank_lines, unfenced_blocks, unwrap
-from halo_forge.verifiers.extract.choice import choose
-
-_REASONING = re.compile(
-    r"^[ \t]*+(?P<fence>`{3,}|~{3,})|<(?P<close>/?)(?P<tag>think|thinking|thought|reasoning)>", re.M | re.I
-)
-# Special tokens: nearly all models write them as <|name|>, DeepSeek with full-width bars.
-_TOKEN = (
-    r"<\|[A-Za-z]\w*\|>|\[\|endofturn\|\]|<\uff5c[^\uff5c\n]{1,40}\uff5c>|</s>|<(?:start|end)_of_turn>"
-    r"|<(?:eos|EOT|eoa|seed:eos|file_sep)>|^\[/?INST\]"
-)
-_TURN_START = re.compile(
-    r"(?:\s*(?:<\|(?:im_start|begin_of_text|start_header_id|end_header_id|header_start|header_end|start|assistant"
-    r"|python_tag)\|>|<s>|<bos>|<start_of_turn>|\[/INST\]|<\uff5cAssistant\uff5c>)(?:assistant|model)?)+"
-)
-# The start of the answer if reasoning is a separate message (gpt-oss), or a section between tokens.
-_ANSWER_START = re.compile(r"<\|channel\|>final[^<\n]*<\|message\|>|<\|begin_of_solution\|>")
-_FENCE_OR_TOKEN = re.compile(rf"(?P<fence>^[ \t]*+(?:`{{3,}}|~{{3,}}))|{_TOKEN}", re.M)
-_TEXT_END = re.compile(rf"\s*(?:\Z|{_TOKEN})", re.M)
-
-
-def without_special_tokens(text: str, language: Language) -> str:
-    """The answer up to the token that ends it, without the tokens that open it.
-
-    Tokens in strings and comments of the program are ordinary text, and so are tokens that prose quotes. A token in a
-    comment still ends the answer if nothing or a further token follows it.
-    """
-    start = 0
-    if text.lstrip().startswith("<|"):
-        start = max((opening.end() for opening in _ANSWER_START.finditer(text)), default=0)
-    if opening := _TURN_START.match(text, start):
-        start = opening.end()
-    begin, fences = start, 0
-    for found in _FENCE_OR_TOKEN.finditer(text, begin):
-        if found.start() < start:
-            continue
-        if found["fence"]:
-            start, fences = found.end(), fences + 1
-            continue
-        if _is_quoted(text, found):
-            start = found.end()
-            continue
-        in_prose = fences > 0 and fences % 2 == 0
-        literal = None if in_prose else literal_at(text, start, found.start(), language)
-        if literal is None or (text[literal[0]] in "#/" and _TEXT_END.match(text, found.end())):
-            return text[begin : found.start()]
-        start = literal[1]
-    return text[begin:]
-
-
-def strip_reasoning(text: str) -> str | None:
-    """The answer without its reasoning; None if the reasoning never ended.
-
-    An opening tag counts only at the start or end of a line, outside fences, and not directly after a character that
-    can open a string. After a complete fenced block it no longer counts, because the answer was already given.
-    """
-    kept: list[str] = []
-    start = 0
-    fence = opened = ""
-    mentioned = answered = False
-    for match in _REASONING.finditer(text):
-        tag = (match["tag"] or "").lower()
-        if opened:
-            if match["close"] and tag == opened and not _is_quoted(text, match):
-                opened, start = "", match.end()
-        elif match["fence"]:
-            answered = answered or bool(fence)
-            fence = "" if fence and match["fence"].startswith(fence) else fence or match["fence"]
-        elif match["close"]:
-            if not (kept or mentioned or _is_quoted(text, match)):  # the chat template opened it
-                start, fence, answered, mentioned = match.end(), "", False, True
-        elif not (fence or answered) and _opens_reasoning(text, match):
-            kept.append(text[start : match.start()])
-            opened = tag
-        else:
-            mentioned = True  # code or prose mentions the tag, so its closing tag ends no reasoning
-    if opened:
-        return None
-    return "".join(kept) + text[start:].lstrip("\r\n") if start else text
-
-
-def _is_quoted(text: str, tag: re.Match[str]) -> bool:
-    """Whether a tag or token is in quotes on its line: `</think>`, "</think>", r"</think>\\s*", "a </think> b"."""
-    after = text[tag.end() : tag.end() + 200].partition("\n")[0]
-    if after.startswith(('"', "'", "\\")) or (after.startswith("`") and not after.startswith("``")):
-        return True
-    before = text[max(0, tag.start() - 200) : tag.start()].rpartition("\n")[2].replace("```", "")
-    return any(before.count(quote) % 2 == 1 and quote in after for quote in '"`')
-
-
-def _opens_reasoning(text: str, tag: re.Match[str]) -> bool:
-    before = text[max(0, tag.start() - 200) : tag.start()]
-    at_edge = not before.rpartition("\n")[2].strip() or text.startswith("\n", tag.end())
-    return at_edge and before.rstrip()[-1:] not in tuple("\"'`([{=,+;\\")
+from halo_forge.verifiers.extract.blocks import labels, parse_blocks, strip_blank_lines, unfenced_blocks, unwrap
+from halo_forge.verifiers.extract.choice import Wanted, choose
+from halo_forge.verifiers.extract.turn import strip_reasoning as strip_reasoning
+from halo_forge.verifiers.extract.turn import without_special_tokens
 
 
 def is_only_reasoning(text: str) -> bool:
@@ -130,17 +39,33 @@ def is_only_reasoning(text: str) -> bool:
     return strip_reasoning(_normalize(text)) is None
 
 
+def labelled_language(text: str, expected: Language | None = None) -> Language | None:
+    """The language that the fences of an answer name; None if they name none. Thinking does not count.
+
+    It is `expected` if any fence names it, and otherwise that of the last fence. Shell blocks count only if there are
+    no others, because they usually show how to run the program. This is much cheaper than extraction.
+    """
+    named = labels(strip_reasoning(_normalize(text[:MAX_CHARACTERS])) or "")
+    if expected in named:
+        return expected
+    return next((label for label in reversed(named) if label is not Language.BASH), named[0] if named else None)
+
+
 def extract_code(text: str, language: str, entry_point: str | None = None) -> str | None:
     """The program in a model's answer, or None if it contains no code."""
-    answer, language = strip_reasoning(_normalize(text)), Language(language)
+    return _extract(text, Wanted(Language(language), entry_point))
+
+
+def _extract(text: str, wanted: Wanted) -> str | None:
+    answer, language = strip_reasoning(_normalize(text)), wanted.language
     if answer is None:
         return None
     blocks, outside = parse_blocks(strip_blank_lines(unwrap(without_special_tokens(answer, language))), language)
     return (
-        choose(blocks, language, entry_point, worst=3)
+        choose(blocks, wanted, worst=3)
         # No fence contains a program in this language, so search the text between them.
-        or choose(unfenced_blocks(outside, language), language, entry_point, worst=3)
-        or choose(blocks, language, entry_point, worst=4)
+        or choose(unfenced_blocks(outside, language), wanted, worst=3)
+        or choose(blocks, wanted, worst=4)
     )
 
 
@@ -148,7 +73,7 @@ def _normalize(text: str) -> str:
     return text.removeprefix("\ufeff").replace("\r\n", "\n")
 
 
-THINKING_CUT = "thinking cut: the answer ends before </think>, so there is no code in it"
+THINKING_CUT = "thinking cut: the answer ends before its thinking does, so there is no code in it"
 MAX_CHARACTERS = 8 * 1024 * 1024  # in a sample's text; a hundred times as much as models write
 _recent = threading.local()  # each thread's last extraction, because a sample is judged right after its digest is taken
 
@@ -171,9 +96,10 @@ def extract_program(problem: Problem, sample: Sample) -> str | Refusal:
         return sample.text if sample.text.strip() else Refusal(Outcome.NO_CODE, "no code in the answer")
     if sample.form is SampleForm.COMPLETION:
         return without_special_tokens(sample.text, problem.language)
-    arguments = (sample.text, problem.language, problem.entry_point)
+    has_input = any(case.stdin.strip() for case in problem.cases)
+    arguments = (sample.text, Wanted(problem.language, problem.entry_point, problem.tests, has_input))
     if getattr(_recent, "arguments", None) != arguments:
-        _recent.arguments, _recent.code = arguments, extract_code(*arguments)
+        _recent.arguments, _recent.code = arguments, _extract(*arguments)
     code: str | None = _recent.code
     if code is None:
         return Refusal(Outcome.NO_CODE, THINKING_CUT if is_only_reasoning(sample.text) else "no code in the answer")

@@ -7,110 +7,9 @@ import re
 from itertools import islice
 from typing import NamedTuple
 
-from halo_forge.languages import NAMES, Language, Syntax
+from halo_forge.languages import NAMES, Language
+from halo_forge.verifiers.extract.literals import open_literal
 from halo_forge.verifiers.extract.syntax import PROSE, START, TEXT_TAGS, WEAK
-
-# Comments and strings. A literal with a named group may span lines; the others end with their line.
-# The loops are unrolled, because Python before 3.11.5 matches possessive repetitions of alternatives wrongly.
-_STRINGS = r""""[^"\\\n]*+(?:\\.[^"\\\n]*+)*"?|'[^'\\\n]*+(?:\\.[^'\\\n]*+)*'?"""
-LITERAL = {
-    Syntax.BRACES: re.compile(
-        r'//[^\n]*|(?P<block>/\*)|R"(?P<raw>[^\s()\\"]{0,16})\(|(?P<same>"""|`)|@(?P<verbatim>")|' + _STRINGS
-    ),
-    # A single quote can also start a lifetime, and every string may span lines.
-    Language.RUST: re.compile(
-        r"//[^\n]*|(?P<block>/\*)|r(?P<hashes>#{1,8})\"|(?P<same>\")|'(?:\\[^\n']{1,10}|[^'\\\n])'"
-    ),
-    Syntax.PYTHON: re.compile(rf"#[^\n]*|(?P<same>\"\"\"|''')|{_STRINGS}"),
-    Syntax.SHELL: re.compile(r"(?<!\S)#[^\n]*|\\.|<<-?[ \t]*[\"']?(?P<here>[A-Za-z_]\w*)|(?P<same>\")|(?P<verbatim>')"),
-}
-_MASKED = re.compile(r"(?P<names>\{[^{}\n]{0,200}\})|[^{]++|\{")
-_FIRST_WORD = re.compile(r"\n[ \t]*+(\w++)")
-
-
-def without_literals(code: str, language: Language) -> str:
-    """The code with comments and strings replaced by as many blanks, except for names between braces.
-
-    So every line begins outside a literal, and names that a string interpolates count as used.
-    """
-    pattern = _literal_pattern(language)
-    parts: list[str] = []
-    start = position = 0
-    while match := pattern.search(code, start):
-        start = match.end()
-        if kind := match.lastgroup:
-            start = _end_of_literal(code, start, len(code), kind, match[kind], language) or len(code)
-        if match[0] != '"' or language is not Language.BASH:  # in bash such a string may contain code
-            parts += code[position : match.start()], _MASKED.sub(_mask, code[match.start() : start])
-            position = start
-    return "".join(parts) + code[position:]
-
-
-def _mask(text: re.Match[str]) -> str:
-    return text["names"] or " " * len(text[0])
-
-
-def literal_at(text: str, start: int, place: int, language: Language) -> tuple[int, int] | None:
-    """The start and end of the comment or string that contains `place`; None if there is none, or it never ends."""
-    pattern = _literal_pattern(language)
-    while opening := pattern.search(text, start, place):
-        kind = opening.lastgroup
-        if kind:
-            end = _end_of_literal(text, opening.end(), len(text), kind, opening[kind], language)
-        else:  # it may continue after `place`
-            whole = pattern.match(text, opening.start())
-            end = whole.end() if whole else None
-        if end is None:
-            return None
-        if end > place:
-            return opening.start(), end
-        start = end
-    return None
-
-
-def _literal_pattern(language: Language) -> re.Pattern[str]:
-    return LITERAL[language if language in LITERAL else language.about.syntax]
-
-
-def open_literal(text: str, start: int, stop: int, language: Language) -> re.Pattern[str] | None:
-    """A pattern for the rest of the comment or string that is open at ``stop``; None if none is open."""
-    pattern = _literal_pattern(language)
-    while match := pattern.search(text, start, stop):
-        start = match.end()
-        if kind := match.lastgroup:
-            end = _end_of_literal(text, start, stop, kind, match[kind], language)
-            if end is None:
-                return _rest_of_literal(kind, match[kind], language)
-            start = end
-    return None
-
-
-def _end_of_literal(text: str, start: int, stop: int, kind: str, word: str, language: Language) -> int | None:
-    """The end of a literal that is open at ``start``; None if it does not end before ``stop``.
-
-    Literals that end with a word of their own are searched without a pattern. An answer may have a million such words,
-    and a pattern would have to be compiled for each.
-    """
-    if kind == "here":
-        lines = _FIRST_WORD.finditer(text, start, stop)
-        return next((line.end() for line in lines if line[1] == word), None)
-    if kind in ("raw", "hashes"):
-        ending = f'){word}"' if kind == "raw" else f'"{word}'
-        at = text.find(ending, start, stop)
-        return at + len(ending) if at >= 0 else None
-    end = _rest_of_literal(kind, word, language).match(text, start, stop)
-    return end.end() if end else None
-
-
-def _rest_of_literal(kind: str, word: str, language: Language) -> re.Pattern[str]:
-    word = re.escape(word)
-    ends = {"block": r"\*/", "raw": rf'\){word}"', "hashes": f'"{word}', "here": rf"\n[ \t]*{word}\b", "verbatim": word}
-    if kind in ends:
-        return re.compile(f"(?s:.*?){ends[kind]}")
-    if word == "`" and language is Language.GO:
-        return re.compile(f"(?s:.*?){word}")
-    return re.compile(rf"(?s:[^\\]*?(?:\\.[^\\]*?)*?{word})")
-
 
 _MAX_FENCES = 20_000  # limits memory use on absurd input
 _MAX_FENCES_IN_LITERAL = 20
@@ -118,7 +17,7 @@ _FENCE = re.compile(r"^(?P<prefix>[^\n`~]*+)(?P<mark>`{3,}|~{3,})(?P<info>[^\n]*
 _Fence = re.Match[str]  # a line with a fence: the mark itself, and the text before and after it
 _QUOTED_FENCE = re.compile(r"^ {0,3}> ?(?:`{3}|~{3})", re.M)
 _WRAPPED = re.compile(
-    r"\s*+(?:`(?P<line>[^`\n]++)`\s*|<(?P<tag>answer|solution|code)>(?P<text>.*)</(?P=tag)>\s*)", re.S
+    r"\s*+(?:`(?P<line>[^`\n]++)`\s*|<(?P<tag>answer|solution|response|code)>(?P<text>.*)</(?P=tag)>\s*)", re.S
 )
 _LIST_ITEM = re.compile(r"[ \t]*(?:[-*+]|\d{1,3}[.)])[ \t]+")
 
@@ -154,6 +53,7 @@ def parse_blocks(text: str, language: Language) -> tuple[list[Block], str]:
     blocks: list[Block] = []
     outside: list[str] = []
     position = i = 0
+    around = ""  # the long fence around an answer that is shown as markdown, with fences of its own
     code = _first_code_line(text, language)
     if code is not None and (not fences or code < fences[0].start()):
         end = _end_of_block(text, fences, 0, code, language, mark="")
@@ -169,22 +69,25 @@ def parse_blocks(text: str, language: Language) -> tuple[list[Block], str]:
         fence = fences[i]
         i += 1
         margin = _opening_indent(fence)
-        if margin is None:
+        if margin is None or fence["mark"] == around:
+            continue
+        tag, first_line = _read_info(fence, language)
+        if tag in ("markdown", "md") and len(fence["mark"]) > 3:
+            around = fence["mark"]
             continue
         outside.append(text[position : fence.start()])
-        tag, first_line = _read_info(fence, language)
         if first_line.endswith(fence["mark"]):  # the whole block on one line
             blocks.append(Block(first_line.removesuffix(fence["mark"]).strip(), tag))
             position = fence.end()
             continue
         scanned_as = tag if isinstance(tag, Language) else language
-        end = _end_of_block(text, fences, i, fence.end(), scanned_as, fence["mark"])
+        end = _closing_fence(text, fences, i, scanned_as)
         closed = True
         if end is None:
             body = first_line + text[fence.end() :]
-            closed = body.rstrip().endswith(fence["mark"])  # at the end of a line of code
+            closed = body.rstrip().endswith((fence["mark"][:3], "\n``"))  # at the end of a line of code, or too short
             if closed:
-                body = body.rstrip().removesuffix(fence["mark"])
+                body = body.rstrip().rstrip(fence["mark"][0])
             position, i = len(text), len(fences)
         else:
             body = first_line + text[fence.end() : fences[end].start()]
@@ -193,6 +96,12 @@ def parse_blocks(text: str, language: Language) -> tuple[list[Block], str]:
         blocks.append(Block(strip_blank_lines(_dedent(body, margin)), tag, closed))
     outside.append(text[position:])
     return [block for block in blocks if block.code], "\n\n".join(outside)
+
+
+def labels(text: str) -> list[Language]:
+    """The languages that the fences of a text name, in their order."""
+    tags = (_tag(fence["info"]) for fence in islice(_FENCE.finditer(text), _MAX_FENCES))
+    return [NAMES[tag] for tag in tags if tag in NAMES]
 
 
 def _dedent(body: str, margin: str) -> str:
@@ -245,6 +154,15 @@ def _only_closes(fences: list[_Fence], i: int) -> bool:
     while i + bare < len(fences) and not fences[i + bare]["info"].strip():
         bare += 1
     return bare % 2 == 1
+
+
+def _closing_fence(text: str, fences: list[_Fence], i: int, language: Language) -> int | None:
+    """The index of the fence that ends the block which fence ``i - 1`` opens: a shorter one if no other does."""
+    start, mark = fences[i - 1].end(), fences[i - 1]["mark"]
+    end = _end_of_block(text, fences, i, start, language, mark)
+    if len(mark) > 3 and (end is None or _has_known_tag(fences[end])):
+        return _end_of_block(text, fences, i, start, language, mark[:3])
+    return end
 
 
 def _end_of_block(text: str, fences: list[_Fence], i: int, start: int, language: Language, mark: str) -> int | None:

@@ -1,24 +1,23 @@
 """Chooses the block of an answer that is the program: the last complete one, regardless of the prose around it.
 
-A complete block defines the requested function, or is a whole program. These do not count: usage examples, tests,
-interactive sessions, output, shell commands, diffs, excerpts of earlier blocks, and code with omitted parts.
-
-`Code` finds out what a block defines, needs and does, without parsing it.
+A complete block defines a function that is tested, or is a whole program that reads its input and prints. These do not
+count: usage examples, tests, generators of input, pseudo-code, interactive sessions, output, shell commands, diffs,
+excerpts of earlier blocks, and code with omitted parts.
 """
 
 from __future__ import annotations
 
-import builtins
 import re
-import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
-from functools import cached_property
-from itertools import islice, pairwise
+from functools import lru_cache
+from itertools import islice
+from typing import NamedTuple
 
 from halo_forge.languages import Language, Syntax
-from halo_forge.verifiers.extract.blocks import Block, looks_like_code, without_literals
-from halo_forge.verifiers.extract.syntax import NAMES, START, WEAK
+from halo_forge.verifiers.extract.blocks import Block, looks_like_code
+from halo_forge.verifiers.extract.code import Code
+from halo_forge.verifiers.extract.syntax import PSEUDO_CODE, START, WEAK
 
 # Lines that only prepare or use a program: comments, imports, commands that build and run it.
 _SETUP_LINE = re.compile(
@@ -34,23 +33,54 @@ _OMISSION = re.compile(r"^[ \t]*+(?:#|//|/\*)[ \t]*(?:\.{3}|\u2026)|[^:\s][ \t]*
 _EMPTY_FUNCTION = r"\b{}[ \t]*\([^\n{{]{{0,300}}(?::[ \t]*\n\s*(?:\.{{3}}|pass\b)?|\{{)[\s}}]*\Z"
 _BODY = re.compile(r"\A[ \t]+\S|^(?:return|yield)\b", re.M)
 _MAX_CANDIDATES = 20  # limits the time, because each try compares a block with all earlier ones
+_MAX_TESTS = 100_000  # characters that are searched for the tested names; longer tests only have more data
+_CALLED = re.compile(r"(?<![\w$])([A-Za-z_$][\w$]*+)[ \t]*+\(|(?<=\)\.)(\w+)")  # f(…), and Solution().f
+_METHOD = re.compile(r"^[ \t]*+def[ \t]+\w+\(self\b", re.M)
 
 
-def choose(blocks: list[Block], language: Language, entry_point: str | None, worst: int) -> str | None:
+class Wanted(NamedTuple):
+    """What a problem says about the program that answers it.
+
+    Attributes:
+        entry_point: the tested function, perhaps as ``Class.method`` or ``Class().method``.
+        tests: their source, which names the tested functions if `entry_point` does not.
+        has_input: whether a whole program gets input.
+    """
+
+    language: Language
+    entry_point: str | None = None
+    tests: str | None = None
+    has_input: bool = True
+
+
+def choose(blocks: list[Block], wanted: Wanted, worst: int) -> str | None:
     """The program among the blocks of rank `worst` or better, with the code that it needs from the others."""
+    language = wanted.language
+    entry_point = wanted.entry_point and wanted.entry_point.replace("()", "")
     ranked = [Code(block.code, language, _rank(block, language), closed=block.closed) for block in blocks]
     codes = [code for code in ranked if code.rank <= 2] or [code for code in ranked if code.rank <= worst]
     if len(codes) <= 1:
         return codes[0].text if codes else None
-    answers = _complete_blocks(codes, entry_point)
+    tested = _called_by(wanted.tests[:_MAX_TESTS], language) if wanted.tests and not entry_point else frozenset[str]()
+    if entry_point:
+        tests = _tests_of_function(entry_point)
+    elif any(code.defined & tested for code in codes):
+        tests = _tests_of_names(tested)
+    else:
+        tests = _tests_of_program(codes, wanted.has_input)
+    answers = _complete_blocks(codes, tests)
     best = min(codes[i].rank for i in answers)
     last_first = [i for i in reversed(answers) if codes[i].rank == best]
     name = entry_point.rpartition(".")[2] if entry_point else None
-    finished = (i for i in last_first[:_MAX_CANDIDATES] if not _is_incomplete(codes[i], name, codes[:i]))
+    finished = (
+        i
+        for i in last_first[:_MAX_CANDIDATES]
+        if not _is_incomplete(codes[i], name or codes[i].last(tested), codes[:i])
+    )
     chosen = next(finished, last_first[0])
     if not language.about.joinable:
         return codes[chosen].text
-    return _add_dependencies(_apply_updates(codes[chosen], codes[chosen + 1 :]), codes[:chosen])
+    return _add_dependencies(_apply_updates(codes[chosen], codes[chosen + 1 :]), codes[:chosen], tested)
 
 
 def _rank(block: Block, language: Language) -> int:
@@ -77,10 +107,16 @@ def _rank(block: Block, language: Language) -> int:
     return 4 if isinstance(block.tag, Language) and block.tag is not Language.BASH else 5
 
 
-def _complete_blocks(codes: list[Code], entry_point: str | None) -> list[int]:
-    """The indices of the complete answers, or of the blocks that come closest if there is none."""
+@lru_cache(maxsize=64)
+def _called_by(tests: str, language: Language) -> frozenset[str]:
+    """The names that tests call and do not define."""
+    code = Code(tests, language)
+    return frozenset(call or method for call, method in _CALLED.findall(code.masked)) - code.defined
+
+
+def _complete_blocks(codes: list[Code], tests: Iterator[Callable[[Code], bool]]) -> list[int]:
+    """The indices of the blocks that pass the first of `tests` that any passes: complete answers, or the closest."""
     plain = [i for i, code in enumerate(codes) if not _is_setup(code)] or list(range(len(codes)))
-    tests = _tests_of_function(entry_point) if entry_point else _tests_of_program(codes)
     return next(filter(None, ([i for i in plain if test(codes[i])] for test in tests)), plain)
 
 
@@ -92,20 +128,41 @@ def _tests_of_function(entry_point: str) -> Iterator[Callable[[Code], bool]]:
     yield lambda code: bool(code.defined) and path[-1] not in code.undefined  # the function has a different name
 
 
-def _tests_of_program(codes: list[Code]) -> Iterator[Callable[[Code], bool]]:
+def _tests_of_names(tested: frozenset[str]) -> Iterator[Callable[[Code], bool]]:
+    def is_loose_method(code: Code) -> bool:
+        return _METHOD.search(code.masked) is not None and "class " not in code.masked
+
+    yield lambda code: bool(code.defined & tested) and not is_loose_method(code)
+    yield lambda code: bool(code.defined & tested)
+
+
+def _tests_of_program(codes: list[Code], has_input: bool) -> Iterator[Callable[[Code], bool]]:
     earlier: set[str] = set()
+    reading: set[str] = set()  # the names of earlier blocks that read
+    writing: set[str] = set()
     uses = set()  # examples and excerpts, which use names of an earlier program
+    solves = set()  # blocks that read and print, themselves or through such names
     for code in codes:
         if code.undefined & earlier:
             uses.add(code)
-        earlier |= code.defined | code.variables
+        if (code.reads or code.undefined & reading) and (code.writes or code.undefined & writing):
+            solves.add(code)
+        names = code.defined | code.variables
+        earlier |= names
+        reading |= names if code.reads else set()
+        writing |= names if code.writes else set()
+    if has_input:
+        yield lambda code: code.is_program and code in solves and code not in uses
+        yield lambda code: code.is_program and code in solves
     yield lambda code: code.is_program and code not in uses
     yield lambda code: code.is_program
 
 
 def _is_setup(code: Code) -> bool:
-    """Whether a block only prepares, runs or changes a program."""
+    """Whether a block only sketches, prepares, runs or changes a program."""
     if _SESSION.match(code.text) or _DIFF.search(code.text):
+        return True
+    if PSEUDO_CODE[code.language.about.syntax].search(code.masked):
         return True
     if code.language is Language.BASH and _RUNS_SCRIPT.search(code.masked):
         return True
@@ -125,17 +182,20 @@ def _is_incomplete(code: Code, name: str | None, earlier: list[Code]) -> bool:
     return any(block.continues(code) for block in earlier)
 
 
-def _add_dependencies(code: Code, earlier: list[Code]) -> str:
-    """The code, preceded by the parts of earlier blocks that it uses but does not define."""
+def _add_dependencies(code: Code, earlier: list[Code], tested: frozenset[str]) -> str:
+    """The code, preceded by the parts of earlier blocks that it or the tests use and that it does not define."""
     have = code.defined | code.imported | code.variables
-    words, missing = set(code.words), set(code.undefined)
+    words, missing = code.words | tested, code.undefined | (tested - have)
     texts = [code.text]
     for block in reversed(earlier):
+        if PSEUDO_CODE[code.language.about.syntax].search(block.masked):
+            continue
         if block.defined & code.defined or (block.is_script and block.is_program):
             # From a different version or program only parts are needed.
             text = _defining_parts(missing, block, code.defined)
         else:
-            provides = (block.defined | block.imported) - have
+            # A formula such as "dp = new_dp" explains a local variable of the code, and is no part of it.
+            provides = ((block.defined - (block.variables & code.bound)) | block.imported) - have
             text = block.text if provides & words or block.variables & missing else ""
         if text:
             texts.append(text.rstrip("\n"))
@@ -168,7 +228,9 @@ def _apply_updates(code: Code, later: list[Code]) -> Code:
     finished = [
         block.parts()
         for block in islice(versions, _MAX_CANDIDATES)
-        if block.rank <= code.rank and not _is_setup(block) and not _is_incomplete(block, block.name, [code])
+        if block.rank <= code.rank
+        and not _is_setup(block)
+        and not _is_incomplete(block, block.last(block.defined), [code])
     ]
     if not finished:
         return code
@@ -186,156 +248,3 @@ def _apply_updates(code: Code, later: list[Code]) -> Code:
                 place.text = lead.rstrip("\n") + place.text[len(place.text.rstrip("\n")) :]
                 lead = ""
     return Code("".join(part.text for part in parts), code.language)
-
-
-# A script is code in a language whose programs start at the first line, not at a main function. These patterns match
-# its lines outside functions that do more than define and assign.
-_ASSIGNS = r"[^=(;\n]*=(?!=)[^;\n]*;?[ \t]*$"
-_STATEMENT = {
-    "code": re.compile(
-        r"^(?!(?:async[ \t]+)?(?:def|function|class|from|import|export|interface|type|enum|declare|using|namespace)\b"
-        rf"|{_ASSIGNS})[^\s)\]}}@#/][^\n]*[({{:]",
-        re.M,
-    ),
-    "bash": re.compile(r"^(?!function\b|[\w-]+[ \t]*\(\)|\w+=\S*$|read\b[^;&|\n]*$|[-\d. \t]+$)[^\s}#]", re.M),
-}
-# Variables that a script assigns outside functions: read a b; const [a, b] = ...; a, b: int = ...
-_VARIABLES = re.compile(
-    r"^read\b((?:[ \t]+[\w-]+)+)"
-    r"|^(?:(?:const|let|var|export)[ \t]+)*+[\[{(]?([A-Za-z_$][\w$, \t]*+)[\]})]?[ \t]*+(?::[^=\n]*+)?=(?![=>])",
-    re.M,
-)
-# All places that bind names: assignments, loops, parameters.
-_BINDS = re.compile(
-    r"(?:^|[;:{,])[ \t]*+([\w$*][\w$*, \t]*+)(?::[^=\n,]*+)?=(?![=>])"
-    r"|\(([^()\n]*+)\)[ \t]*+(?:=(?!=)|[^()=\n]*+=>)|\b([\w$]++)[ \t]*+(?::=|=>)"
-    r"|\bfor\b((?:(?!\b(?:in|of|for)\b)[^\n:;=])*+)"
-    r"|\b(?:def|function|catch)\b[^(\n]*+\(([^)]*+)|\b(?:lambda|global|nonlocal)\b([^:\n]*+)"
-    r"|\b(?:as|class|read|local)[ \t]+([\w$ \t]++)",
-    re.M,
-)
-_ANNOTATION = re.compile(r":[^,\n]*")
-_WORD = re.compile(r"[\w$]+")
-_NO_MEMBER = r"(?<![\w.])(?<!->)(?<!::)"
-_USED = re.compile(rf"{_NO_MEMBER}[A-Za-z_]\w*+(?![ \t]*=[^=])")  # nor the name of a keyword argument
-# In languages with typed declarations not all variables are found, so only calls and types count as used.
-_USED_TYPED = re.compile(rf"{_NO_MEMBER}(?:[A-Z]\w*+|[a-z_]\w*+(?=[ \t]*\())")
-_BUILT_IN = frozenset(dir(builtins))
-_RELATIVE = re.compile(r"[^\n;]*?(?:from|require\(|import\(?)[ \t]*['\"]\.")
-_PART = re.compile(r"^(?=[^\s)\]}{])", re.M)
-_LEADS = re.compile(r"@|#\[|template\b|\s*$")  # such a line belongs to the statement after it
-
-
-class Code:
-    """A block of code. Its properties are computed when they are first needed, and then cached."""
-
-    def __init__(self, text: str, language: Language, rank: int = 0, *, closed: bool = True) -> None:
-        self.text, self.language, self.rank, self.closed = text, language, rank, closed
-        self.is_script = language.about.main is None
-
-    @cached_property
-    def masked(self) -> str:
-        """The code with blanks in place of comments and strings, so that all positions stay the same."""
-        return without_literals(self.text, self.language)
-
-    @cached_property
-    def _names(self) -> tuple[dict[str, None], set[str]]:
-        defined: dict[str, None] = {}  # a dict, to keep the order
-        imported: set[str] = set()
-        for match in NAMES[self.language.about.syntax].finditer(self.masked):
-            if match.lastgroup is None:
-                defined[match[match.lastindex or 0]] = None
-            elif not self._imports_own_file(match):
-                imported.update(_WORD.findall(match[match.lastgroup]))
-        return defined, imported
-
-    def _imports_own_file(self, line: re.Match[str]) -> bool:
-        """Whether an import refers to a different file of the answer, which does not exist when the program runs.
-
-        In Python, every module outside the standard library is taken for such a file.
-        """
-        if self.language is Language.PYTHON:
-            module = _WORD.match(line["module"] or line["imports"])
-            return module is not None and module[0] not in sys.stdlib_module_names
-        return _RELATIVE.match(self.text, line.start()) is not None
-
-    @property
-    def name(self) -> str | None:
-        """The first name that it defines."""
-        return next(iter(self._names[0]), None)
-
-    @cached_property
-    def defined(self) -> set[str]:
-        """The functions, types and constants that it defines."""
-        return set(self._names[0])
-
-    @property
-    def imported(self) -> set[str]:
-        """The names that it imports; for #include, "include"."""
-        return self._names[1]
-
-    @cached_property
-    def variables(self) -> set[str]:
-        """The variables that a script assigns outside functions."""
-        found = _VARIABLES.finditer(self.masked) if self.is_script else ()
-        return {name for match in found for name in _WORD.findall(match[1] or match[2])} - self.imported
-
-    @cached_property
-    def words(self) -> set[str]:
-        """Every word, also in comments and strings, and "include", so that earlier #include lines count as needed."""
-        return {*_WORD.findall(self.text), "include"}
-
-    @cached_property
-    def undefined(self) -> set[str]:
-        """The names that it uses but does not define. They include names of the language itself, such as keywords."""
-        binding = "\n".join(match[match.lastindex or 0] for match in _BINDS.finditer(self.masked))
-        bound = _WORD.findall(_ANNOTATION.sub("", binding))
-        used = {*(_USED if self.is_script else _USED_TYPED).findall(self.masked), "include"}
-        if self.language is Language.PYTHON:  # an earlier block may have had a variable called sum
-            used -= {name for name in used & _BUILT_IN if f"{name}(" in self.masked}
-        return used.difference(bound) - self.defined - self.imported - self.variables
-
-    @cached_property
-    def is_program(self) -> bool:
-        """Whether it runs something, and does not only contain definitions."""
-        if not self.is_script:
-            return self.language.about.main in self.defined
-        return _STATEMENT["bash" if self.language is Language.BASH else "code"].search(self.masked) is not None
-
-    @cached_property
-    def lines(self) -> list[str]:
-        """Its lines without comments and strings, except blank ones."""
-        return [line.rstrip() for line in self.masked.split("\n") if line.strip()]
-
-    @cached_property
-    def _flat(self) -> str:
-        return "".join(f"\n{line.lstrip()}" for line in self.lines) + "\n"
-
-    def continues(self, excerpt: Code) -> bool:
-        """Whether `excerpt` repeats lines of this code, but ends within a definition or was taken out of one."""
-        place = self._flat.find(excerpt._flat) if excerpt.lines else -1
-        if place < 0:
-            return False
-        first = self._flat.count("\n", 0, place)
-        margin = _margin(self.lines[first])
-        behind = self.lines[first + len(excerpt.lines) :][:1]
-        cut = any(_margin(line) > margin or line.lstrip()[0] in ")]}" for line in behind)
-        return cut or margin > _margin(excerpt.lines[0])
-
-    def replaces(self, other: Code | None) -> bool:
-        """Whether this function has as many parameters as `other`, an older function of the same name."""
-        return other is not None and self._parameters() == other._parameters()
-
-    def _parameters(self) -> int:
-        found = re.search(rf"\b{re.escape(self.name or '')}\b[^(\n]{{0,100}}\(([^()]*)\)", self.masked)
-        return len(found[1].split(",")) if found and found[1].strip() else 0
-
-    def parts(self) -> list[Code]:
-        """Its functions, classes and other statements, each with the lines that belong to it, such as decorators."""
-        starts = [match.start() for match in _PART.finditer(self.masked)]
-        ends = [end for start, end in pairwise([*starts, len(self.text)]) if not _LEADS.match(self.masked, start, end)]
-        return [Code(self.text[begin:end], self.language) for begin, end in pairwise([0, *ends[:-1], len(self.text)])]
-
-
-def _margin(line: str) -> int:
-    return len(line) - len(line.lstrip())

@@ -15,7 +15,8 @@ from halo_forge.languages import Syntax
 TEXT_TAGS = frozenset({
     "text", "txt", "plain", "plaintext", "output", "out", "console", "terminal", "stdout", "stdin", "input",
     "log", "json", "yaml", "yml", "toml", "xml", "html", "css", "csv", "sql", "diff", "markdown", "md",
-    "cmake", "makefile", "dockerfile", "powershell", "cmd", "bat", "none",
+    "cmake", "makefile", "dockerfile", "powershell", "cmd", "bat", "none", "pseudo", "pseudocode", "pseudo-code",
+    "algorithm", "math", "latex", "tex", "mermaid",
 })  # fmt: skip
 
 
@@ -103,7 +104,7 @@ _PROSE_LINES = (
     r"(?![^\n]*[;{}(\\]$)[^\n]*$",
     r"[A-Z][a-z'\u2019]*(?:[ ,]{1,2}[\w'\u2019]+){1,6}[.!?:]$|\A[A-Z][a-z]+:$",
     r"(?:Explanation|Examples?|Usage|Outputs?|Inputs?|Notes?|Sure|Certainly|Solution|Complexity)\b[^;{}=()\n]*$",
-    r"\*\*[A-Z][^*\n]*\*\*:?$|(?:-{3,}|\*{3,})$|\[/?(?:PYTHON|CODE|INST)\]$|</?(?:answer|solution|code)>$",
+    r"\*\*[A-Z][^*\n]*\*\*:?$|(?:-{3,}|\*{3,})$|\[/?(?:PYTHON|CODE|INST)\]$|</?(?:answer|solution|response|code)>$",
     r"[^\x00-\x7f][^=(){};\n]*$",
 )
 _LABEL = r"(?i:c\+\+|cpp|c#|csharp|python3?|javascript|typescript|java|rust|golang)$"
@@ -137,3 +138,21 @@ NAMES = {
     ),
     Syntax.SHELL: line_starts(r"(?:function[ \t]+)?([\w-]+)[ \t]*\(\)|function[ \t]+([\w-]+)"),
 }
+# Lines of pseudo-code that no language here accepts.
+_PSEUDO = (
+    r"(?i:for[ \t]+(?:each|every|all)[ \t]+(?!in\b|of\b)\w|end[ \t]*(?:if|for|while|function|procedure)[ \t]*$)",
+    r"(?i:for[ \t]+\w+[ \t]+(?:from|=)[ \t][^\n;]*?[ \t](?:down)?to[ \t]|set[ \t]+\w+[ \t]+to[ \t])",
+    r"[\w.\[\]]++[ \t]*+\u2190",
+)
+PSEUDO_CODE = {
+    Syntax.BRACES: line_starts(*_PSEUDO),
+    Syntax.PYTHON: line_starts(*_PSEUDO, r"(?i:function|procedure|algorithm)[ \t]+\w+\(|if[ \t][^\n]*[ \t]then$"),
+    Syntax.SHELL: line_starts(*_PSEUDO),
+}
+# What programs of any language use to read their input and to print. In doubt they do.
+READS = re.compile(
+    r"(?i:stdin)(?![ \t]*=[^=])|\b(?:raw_|file)?input\b(?![ \t]*=[^=])|\b(?:open|read\w{0,20})\([ \t]*0|\bw?cin\b"
+    r"|(?i:scan[fl(])|\b(?:getchar|gets\b|(?i:readline))|\b(?:System|FileDescriptor)\.in\b|\bConsole\.(?:In|Read|Open)"
+)
+REPLACES_INPUT = re.compile(r"\b(?:sys\.stdin|builtins\.input)[ \t]*=[ \t]*(?:(?:io\.)?StringIO|lambda)|\.setIn\(")
+WRITES = re.compile(r"(?i:print|stdout|write)|cout\b|\bput[cs]|\bconsole\.|System\.out|\becho\b|\bopen\([ \t]*1")

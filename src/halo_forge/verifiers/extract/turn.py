@@ -1,0 +1,170 @@
+"""Finds the answer in a model's turn: after its thinking, without the tokens that open it, up to the one that ends it.
+
+Marks and tokens that prose quotes, or that are in a string or comment of the program, are ordinary text.
+"""
+
+from __future__ import annotations
+
+import re
+
+from halo_forge import thinking
+from halo_forge.languages import Language
+from halo_forge.verifiers.extract.blocks import looks_like_code
+from halo_forge.verifiers.extract.literals import literal_at
+
+# Marks in plain words start thinking only at the start of a text, where `thinking.marks_of` finds them.
+_STARTS = {marks.start.lower(): marks for marks in thinking.MARKS if not marks.start[0].isalpha()}
+_ENDS = {marks.end.lower(): marks for marks in (*thinking.MARKS, *thinking.WITHOUT_TOKENS)}
+_FINAL = r"<\|channel\|>final(?:[^<\n]{0,40}<\|constrain\|>)?[^<\n]{0,40}<\|message\|>"  # it may name a format
+
+
+def _any_of(marks: list[str]) -> str:
+    """A pattern for the marks. Tags that prompts ask for come in any letter case; ``a[think]`` is code."""
+    return "|".join(f"(?i:{mark})" if re.fullmatch(r"</?\w+>", mark) else re.escape(mark) for mark in marks)
+
+
+_FENCE_OR_MARK = re.compile(
+    r"^[ \t]*+(?P<fence>`{3,}|~{3,})"
+    rf"|(?=[<\[\u25c1at])(?:(?P<start>{_any_of([marks.start for marks in _STARTS.values()])})"
+    rf"|(?!assistant to=user<)(?P<end>{_FINAL}|{_any_of([marks.end for marks in _ENDS.values()])}))",
+    re.M,
+)
+_OPENS_STRING = re.compile(r"""(?:["'(\[{=,+;\\]|(?<!``)`)\Z""")
+_MENTION = re.compile(r" [a-z]")  # <think> tags are removed
+
+
+def strip_reasoning(text: str) -> str | None:
+    """The answer without its thinking; None if the thinking never ended and no answer came before it.
+
+    An end without a start ends thinking that the chat template opened. A start counts only at the start or end of a
+    line, outside fences, and not directly after a character that can open a string.
+    """
+    opened = thinking.marks_of(text)
+    kept = [text[: text.rfind("\n", 0, len(text) - len(text.lstrip())) + 1]] if opened else []
+    start, fence = 0, ""
+    mentioned = answered = False
+    for match in _FENCE_OR_MARK.finditer(text):
+        ends = match["end"] and _ENDS.get(match["end"].lower(), thinking.HARMONY)
+        if opened:
+            if ends is opened and not _is_between_quotes(text, match):
+                opened, start, fence = None, match.end(), _fence_at(text, match.end())
+        elif match["fence"]:
+            answered = answered or bool(fence)
+            fence = "" if fence and match["fence"].startswith(fence) else fence or match["fence"]
+        elif ends:
+            if not (kept or mentioned or _is_quoted(text, match)):
+                start, fence, answered, mentioned = match.end(), _fence_at(text, match.end()), False, True
+        elif not fence and _opens_thinking(text, match) and not (answered and _MENTION.match(text, match.end())):
+            kept.append(text[start : match.start()])
+            opened = _STARTS[match["start"].lower()]
+        else:
+            mentioned = True  # code or prose mentions the mark, so the other one ends no thinking
+    if opened:
+        return "".join(kept) if answered else None
+    return "".join(kept) + text[start:].lstrip("\r\n") if start else text
+
+
+def _fence_at(text: str, place: int) -> str:
+    """The fence that follows a mark or token on the same line; empty if none does."""
+    return "```" if text.startswith("```", place) else ""
+
+
+def _line_around(text: str, mark: re.Match[str]) -> tuple[str, str]:
+    """What is before and after a mark on its line, without fences."""
+    before = text[max(0, mark.start() - 200) : mark.start()].rpartition("\n")[2]
+    after = text[mark.end() : mark.end() + 200].partition("\n")[0]
+    return before.replace("```", ""), after.partition("```")[0]
+
+
+def _is_between_quotes(text: str, mark: re.Match[str]) -> bool:
+    """Whether a mark is in quotes on its line: `</think>`, '</think>', r"</think>\\s*", "a </think> b"."""
+    before, after = _line_around(text, mark)
+    if "'" in before and (after.startswith("'") or (before.endswith("'") and "'" in after)):
+        return True
+    return any(before.count(quote) % 2 == 1 and quote in after for quote in '"`')
+
+
+def _is_quoted(text: str, mark: re.Match[str]) -> bool:
+    """Whether a mark is in quotes on its line, or at the end of a string that may have begun on an earlier one."""
+    return _is_between_quotes(text, mark) or re.match(r"""\\|["'`]++(?!\w)""", _line_around(text, mark)[1]) is not None
+
+
+def _opens_thinking(text: str, mark: re.Match[str]) -> bool:
+    before = text[max(0, mark.start() - 200) : mark.start()]
+    line = _TURN_START.sub("", before.rpartition("\n")[2])
+    ends_line = text.startswith("\n", mark.end()) and mark[0].startswith("<")
+    return (not line.strip() or ends_line) and not _OPENS_STRING.search(before.rstrip()[-3:])
+
+
+# Special tokens: nearly all models write them as <|name|>, DeepSeek with full-width bars.
+_TOKEN = (
+    r"<\|[A-Za-z][\w|]{0,40}?\|>|\[\|endofturn\|\]|<\uff5c[^\uff5c\n]{1,40}\uff5c>|</s>|<(?:start|end)_of_turn>"
+    r"|<(?:eos|EOT|eoa|seed:[be]os|file_sep|turn\||\|turn|end_of_sentence|SPECIAL_\d\d)>|^</assistant>|\[e~\["
+    r"|^\[/?INST\]|\[END FINAL RESPONSE\]"
+)
+# Before any text, a token opens the answer unless its name says that it ends it, or that somebody else speaks.
+_TURN_START = re.compile(
+    r"\A(?:\s*+(?:<\|open\|>(?:response|message[^<\n]{0,40})<\|sep\|>|<\|(?:end_header_id|header_end|end_of_role)\|>"
+    r"|<\|(?!\w{0,40}(?i:end|eo[mst]|sep|close|return|call|user|system|observation|pad|fim|repo|box))\w{1,40}\|>"
+    r"|<s>|<bos>|<seed:bos>|<start_of_turn>|<\|turn>|\[/INST\]|<\uff5cAssistant\uff5c>)(?:assistant|model)?)+"
+)
+# Tokens around a part of the answer. They end nothing, unlike those that start the next turn or document.
+_OPENS_PART = (
+    r"<\|(?!\w{0,40}(?i:turn|header|role|of_text|im_start|assistant|user|system))"
+    r"(?i:(?:start|begin)_\w{1,40}|\w{1,40}_(?:start|begin)|python_tag)\|>"
+)
+_BOX = re.compile(r"<\|begin_of_box\|>(?P<text>[^<]*+(?:<(?!\|)[^<]*+)*)<\|end_of_box\|>")
+_FENCE_OR_TOKEN = re.compile(
+    r"(?P<fence>^[ \t]*+(?:`{3,}|~{3,}))"
+    rf"|(?P<part>{_OPENS_PART}|<\|(?:end_of_box|box_end)\|>)"
+    # The usual few-shot prompt of MBPP has these around each program.
+    r"|(?P<begin>^[ \t]*+\[BEGIN\](?![,.]) ?)|(?P<done>\[DONE\][ \t]*+$)"
+    rf"|{_TOKEN}",
+    re.M,
+)
+_TEXT_END = re.compile(rf"\s*(?:\Z|{_TOKEN})", re.M)
+
+
+def without_special_tokens(text: str, language: Language) -> str:
+    """The answer up to the token that ends it, without the tokens that open it or a part of it.
+
+    A token in a comment ends the answer only if nothing or a further token follows it.
+    """
+    text = _TURN_START.sub("", text)
+    kept: list[str] = []
+    begin = start = fences = 0  # of the text that is not kept yet; of the text that is not scanned for literals yet
+    has_begun = False
+    for found in _FENCE_OR_TOKEN.finditer(text):
+        if found.start() < start:
+            continue
+        if found["fence"]:
+            start, fences = found.end(), fences + 1
+            continue
+        if _is_quoted(text, found):
+            start = found.end()
+            continue
+        in_fence = fences % 2 == 1
+        literal = None if fences and not in_fence else literal_at(text, start, found.start(), language)
+        if literal is not None and not (text[literal[0]] in "#/" and _TEXT_END.match(text, found.end())):
+            start = literal[1]
+            continue
+        start = found.end()
+        if found["done"] and not has_begun and _line_around(text, found)[0].strip():
+            continue  # states = [DONE]
+        kept.append(text[begin : found.start()])
+        if not (found["part"] or found["begin"] or (found["done"] and in_fence)):
+            return "".join(kept)
+        has_begun = has_begun or bool(found["begin"])
+        if found["part"] and not in_fence:
+            box = _BOX.match(text, found.start())
+            if box and _is_unfenced_code(box["text"], language):  # it must not count less than a fenced draft
+                kept.append(f"\n```\n{box['text']}\n```")
+                start = box.end()
+            kept.append("\n")
+            fences += bool(_fence_at(text, start))
+        begin = start
+    return "".join(kept) + text[begin:]
+
+
+def _is_unfenced_code(text: str, language: Language) -> bool:
+    return "\n" in text.strip() and "```" not in text and looks_like_code(text, language)
