@@ -1,7 +1,8 @@
 """The former place of these names."""
 
 from halo_forge.judge.client import default_workers
-from halo_forge.runs.pipeline import Listener, Pipeline, generate_missing, missing_requests
+from halo_forge.runs.pipeline import Observer as Listener
+from halo_forge.runs.pipeline import Pipeline, generate_missing, missing_requests
 from halo_forge.verifiers.verdict import judge
 
 __all__ = ["Listener", "Pipeline", "default_workers", "generate_missing", "judge", "missing_requests"]

@@ -12,8 +12,10 @@
     │   ├── ToolchainError     a compiler or interpreter that a run needs is missing
     │   ├── SandboxError       no suitable sandbox works on this machine
     │   └── StoreError         the output cannot be written, or belongs to a different run
+    │       └── JudgedDifferently  its texts can be kept, but have to be judged again
     ├── TrainingError          training was refused or failed: exit status 3
-    ├── PhaseFailed            a child process failed and has reported why: exits with its status
+    ├── PhaseFailed            a phase of training did not get all its samples: exit status 3
+    ├── RunKilled              the process of a run ended without a result: exit status 3
     ├── EngineError            a model engine failed during generation: exit status 3
     ├── JudgeError             a sample could not be judged; becomes Outcome.JUDGE_ERROR
     └── Cancelled              the user stopped the run: exit status 130
@@ -73,16 +75,20 @@ class StoreError(UserError):
     """A run cannot be written, or the files on disk belong to a different run."""
 
 
+class JudgedDifferently(StoreError):
+    """The stored run differs only in what decides verdicts, so ``--rejudge`` can continue it."""
+
+
 class TrainingError(HaloForgeError):
     """Training would not help, or it failed. Generated and judged samples are kept."""
 
 
 class PhaseFailed(HaloForgeError):
-    """A child process failed and has already told the user why."""
+    """A phase of RAFT ended before all its samples were generated and judged."""
 
-    def __init__(self, text: str, status: int) -> None:
-        super().__init__(text)
-        self.status = status
+
+class RunKilled(HaloForgeError):
+    """The process that executed a run ended without a result. Finished work is kept."""
 
 
 class EngineError(HaloForgeError):

@@ -166,3 +166,20 @@ def test_corrected_tests_judge_the_stored_texts_again(old: CommandLine) -> None:
     refused = old(*command, "--rejudge")
     assert refused.status == 2
     assert "prompt or sampling of 12 problems" in refused.complaint
+
+
+def test_nothing_is_generated_for_a_problem_until_it_can_be_judged(old: CommandLine) -> None:
+    problems = old.lines("problems.jsonl")[:3]
+    old.write("problems.jsonl", *problems[:2], {**problems[2], "tests": "\0"})
+    command = (*RUN, "--samples", "3")
+    answer = old(*command, "--output", "x.json")
+    assert answer.status == 3
+    assert "NUL character" in answer.out
+    assert {name for name, _ in samples(old, "x")} == {"add-0", "add-1"}
+    for shard in ("1/2", "2/2"):
+        old(*command, "--shard", shard, "--output", "parts/")
+    assert old("benchmark", "merge", "parts", "--output", "merged.json").status == 3
+    for found in (old.json("x.json"), old.json("merged.json")):
+        assert (found["total"], found["unscored"], found["missing"]) == (2, 3, 0)
+    old.write("problems.jsonl", *problems)
+    assert result(old, "x", old(*command, "--output", "x.json", "--rejudge"))["samples"]["total"] == 9

@@ -19,8 +19,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 _MODULES = (
-    "halo_forge.cli.benchmark_run", "halo_forge.cli.benchmark_score", "halo_forge.cli.comparing",
-    "halo_forge.cli.datasets", "halo_forge.runs.sample_file", "halo_forge.models.scripted",
+    "halo_forge.cli.benchmark", "halo_forge.runs.merge", "halo_forge.cli.comparing",
+    "halo_forge.cli.datasets", "halo_forge.cli.data_check", "halo_forge.models.scripted",
     "halo_forge.report.comparison_terminal", "halo_forge.report.html", "halo_forge.verifiers.registry",
     "scipy.stats",
 )  # fmt: skip

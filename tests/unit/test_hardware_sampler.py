@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.cli.judging import measured_sessions
 from halo_forge.errors import StoreError
 from halo_forge.hardware import sampler
 from halo_forge.hardware.figures import summarize_hardware
 from halo_forge.hardware.sampler import Collector, find_devices, measure
 from halo_forge.hardware.session import Session, encode_session
+from halo_forge.runs.judging import measured_sessions
 from halo_forge.store import PhaseSpans, RunStore
 from measuring import listed, looked_at, quiet_host
 

@@ -8,8 +8,10 @@ import time
 import pytest
 from rich.console import Console
 
-from halo_forge.cli.progress import Counts, line_of, render
 from halo_forge.metrics import mean_pass_at_k
+from halo_forge.report.progress import Display, line_of, render
+from halo_forge.runs.counts import Counts
+from halo_forge.runs.events import Done, Note, Waiting
 from halo_forge.types import Outcome, Sample, Verdict
 
 PROBLEMS = ("add", "two_sum", "a_problem_with_a_name_that_is_far_too_long_to_be_shown")
@@ -93,7 +95,7 @@ def test_the_standing_is_of_all_sessions(before: int) -> None:
 def test_nothing_is_known_yet() -> None:
     counts = Counts(total=10, to_generate=10)
     assert counts.interim_results().pass_at_1.value is None
-    assert line_of(counts) == "generated 0/10, judged 0/10"
+    assert line_of(counts.progress()) == "generated 0/10, judged 0/10"
     assert [line.split()[0] for line in drawn(counts, 80)] == ["generated", "judged"]
 
 
@@ -104,13 +106,13 @@ def test_a_line_for_no_terminal() -> None:
     assert estimate.high is not None
     low, high = f"{100 * estimate.low:.1f}%", f"{100 * estimate.high:.1f}%"
     start = f"generated 28/28, judged 28/28 · pass@1 15.7% ({low} to {high}) · 3 NOT JUDGED · "
-    assert line_of(counts).startswith(start)
-    assert line_of(counts).endswith(" tokens/s")
+    assert line_of(counts.progress()).startswith(start)
+    assert line_of(counts.progress()).endswith(" tokens/s")
 
 
 def drawn(counts: Counts, width: int) -> list[str]:
     console = Console(file=io.StringIO(), width=width, force_terminal=True, color_system=None)
-    console.print(render(counts, width))
+    console.print(render(counts.progress(), width))
     assert isinstance(console.file, io.StringIO)
     return console.file.getvalue().splitlines()
 
@@ -136,6 +138,21 @@ def test_the_view_at_80_columns() -> None:
 
 def test_it_says_when_the_machine_is_busy() -> None:
     counts = after(20.0, Counts(total=100, to_generate=0), 0, 40)
-    assert "busy" not in line_of(counts)
+    assert "busy" not in line_of(counts.progress())
     counts.is_busy = lambda: True
-    assert line_of(counts).endswith("the machine is busy")
+    assert line_of(counts.progress()).endswith("the machine is busy")
+
+
+@pytest.mark.parametrize("is_terminal", [False, True])
+def test_events_become_lines_or_a_live_view(is_terminal: bool) -> None:
+    written = io.StringIO()
+    with Display(Console(file=written, width=100, force_terminal=is_terminal, color_system=None)) as display:
+        for event in (Waiting("fetching [x]", 0, 10**6), Waiting("fetching [x]", 500_000, 10**6), Done()):
+            display(event)
+        for event in (counted(mixed(), []).progress(), Note("note: dp[i]"), Done()):
+            display(event)
+    text = written.getvalue()
+    assert "fetching [x]" in text
+    assert "note: dp[i]" in text
+    assert ("0.5/1.0 MB" in text) is is_terminal
+    assert ("generated 28/28, judged 28/28" in text) is not is_terminal

@@ -1,4 +1,4 @@
-"""The processes of the phases, with real ones: how they end, what they say, and that none outlives its parent."""
+"""The processes of trainings, with real ones: how they end, what they say, and that none outlives its parent."""
 
 from __future__ import annotations
 
@@ -55,13 +55,11 @@ def assert_ends(pid: int) -> None:
 @pytest.mark.parametrize("status", [0, 3, 130])
 def test_the_exit_status(tmp_path: Path, status: int) -> None:
     name = module(tmp_path, "sys.exit(int(sys.argv[1]))")
-    assert child.run([name, str(status)], threading.Event()) == status
     assert child.listen([name, str(status)], threading.Event(), print, 2) == status
 
 
 def test_a_process_that_was_killed(tmp_path: Path) -> None:
     name = module(tmp_path, "os.kill(os.getpid(), signal.SIGKILL)")
-    assert child.run([name], threading.Event()) == -signal.SIGKILL
     assert child.listen([name], threading.Event(), print, 2) == -signal.SIGKILL
 
 
@@ -95,56 +93,6 @@ def test_what_a_listener_raises_ends_the_process(tmp_path: Path) -> None:
     assert_ends(int((tmp_path / "pid").read_text()))
 
 
-COUNTING = """
-seen = open(sys.argv[1], 'a', buffering=1)
-def count(*_):
-    seen.write('interrupted\\n')
-signal.signal(signal.SIGINT, count)
-signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGINT})
-seen.write(f'{os.getpid()}\\n')
-end = time.monotonic() + float(sys.argv[2])
-while time.monotonic() < end and 'interrupted' not in open(sys.argv[1]).read():
-    time.sleep(0.02)
-time.sleep(0.8)  # several beats: time for a second signal
-"""
-
-
-@pytest.mark.slow
-def test_a_cancel_interrupts_once_and_waits(tmp_path: Path) -> None:
-    """A second Ctrl-C would end a run before its samples are kept."""
-    seen, cancel = tmp_path / "seen", threading.Event()
-
-    def stop() -> None:
-        wait_for(seen)
-        cancel.set()
-
-    stopper = threading.Thread(target=stop)
-    stopper.start()
-    with pytest.raises(Cancelled):
-        child.run([module(tmp_path, COUNTING), str(seen), "60"], cancel)
-    stopper.join()
-    pid, *rest = seen.read_text().splitlines()
-    assert rest == ["interrupted"]
-    assert_ends(int(pid))
-
-
-IMPORTING = """
-while signal.SIGINT not in signal.sigpending():
-    time.sleep(0.02)
-from halo_forge.cli.terminal import stoppable
-with stoppable() as cancel:
-    print('stopped' if cancel.wait(60) else 'never told', file=open(sys.argv[1], 'w'))
-"""
-
-
-def test_a_process_that_is_not_ready_yet_is_interrupted_when_it_is(tmp_path: Path) -> None:
-    said, cancel = tmp_path / "said", threading.Event()
-    cancel.set()
-    with pytest.raises(Cancelled):
-        child.run([module(tmp_path, IMPORTING), str(said)], cancel)
-    assert said.read_text() == "stopped\n"
-
-
 def test_a_cancelled_training_ends_at_once(tmp_path: Path) -> None:
     """With what it started: a training cannot be gone on with."""
     code = "import subprocess\nchild = subprocess.Popen(['sleep', '100'])\nprint(child.pid, flush=True)\n"
@@ -165,19 +113,15 @@ def test_a_cancelled_training_ends_at_once(tmp_path: Path) -> None:
 PARENT = """
 import sys, threading
 from halo_forge.raft import child
-if sys.argv[1] == "run":
-    child.run(sys.argv[2:], threading.Event())
-else:
-    child.listen(sys.argv[2:], threading.Event(), print, 2)
+child.listen(sys.argv[1:], threading.Event(), print, 2)
 """
 
 
-@pytest.mark.parametrize("how", ["run", "listen"])
-def test_who_starts_a_process_takes_it_along(tmp_path: Path, how: str) -> None:
+def test_who_starts_a_process_takes_it_along(tmp_path: Path) -> None:
     """A kill leaves nobody who would hold the run's lock."""
     pid = tmp_path / "pid"
     name = module(tmp_path, "open(sys.argv[1], 'w').write(str(os.getpid()))\ntime.sleep(100)")
-    with subprocess.Popen([sys.executable, "-c", PARENT, how, name, str(pid)]) as parent:
+    with subprocess.Popen([sys.executable, "-c", PARENT, name, str(pid)]) as parent:
         number = int(wait_for(pid))
         parent.kill()
     assert_ends(number)

@@ -8,10 +8,11 @@ from typing import Any
 
 import pytest
 
-from halo_forge.cli import raft_run, reporting
+from halo_forge.cli import raft_run
 from halo_forge.cli.verbs.training import FullOptions
 from halo_forge.errors import UserError
 from halo_forge.raft.plan import RunPaths
+from halo_forge.runs import publish
 from halo_forge.tracking.base import Record
 from raft_summaries import SUMMARY, summary
 
@@ -63,7 +64,7 @@ def test_the_end_of_a_run(
 ) -> None:
     logged: list[Record] = []
     monkeypatch.setattr(raft_run, "check_trackers", tuple)
-    monkeypatch.setattr(reporting, "post", lambda tracker, record, cancel: logged.append(record))
+    monkeypatch.setattr(publish, "post", lambda tracker, record, cancel: logged.append(record))
     monkeypatch.chdir(tmp_path)
     assert raft_run.run_full(request(tmp_path / "out", html="page.html", track=["wandb"])) == 0
     assert slow == ["unpacking", "training"]
@@ -82,6 +83,6 @@ def test_a_tracker_that_fails_is_a_note(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], slow: list[str]
 ) -> None:
     monkeypatch.setattr(raft_run, "check_trackers", tuple)
-    monkeypatch.setattr(reporting, "post", lambda *_: "no route")
+    monkeypatch.setattr(publish, "post", lambda *_: "no route")
     assert raft_run.run_full(request(tmp_path / "out", track=["wandb"])) == 0
     assert "wandb: not logged: no route" in capsys.readouterr().err

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import threading
 from contextlib import nullcontext
 from dataclasses import asdict, replace
@@ -14,7 +15,7 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import PhaseFailed, StoreError
-from halo_forge.raft import child
+from halo_forge.raft import phases
 from halo_forge.raft.completion import NAME
 from halo_forge.raft.enums import Control
 from halo_forge.raft.examples import Example, write_examples
@@ -23,6 +24,8 @@ from halo_forge.raft.phases import Runner, Trainer, is_complete
 from halo_forge.raft.plan import Plan, RunPaths, Sampling
 from halo_forge.raft.summary import strict_counts
 from halo_forge.raft.training import TrainSettings
+from halo_forge.result import Result
+from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.store import JudgedSample, Times
 from halo_forge.store.lines import encode_judged
 from halo_forge.types import FinishReason, Outcome
@@ -48,7 +51,7 @@ PLAN = Plan(
 def runner(plan: Plan, tmp_path: Path) -> Runner:
     watcher: Any = None
     cancel = threading.Event()
-    return Runner(plan, cancel, watcher, Trainer(1, cancel, watcher, lambda path: nullcontext()))
+    return Runner(plan, cancel, watcher, Trainer(1, cancel, watcher, lambda path: nullcontext()), watcher)
 
 
 def cycles(plan: Plan, tmp_path: Path) -> Cycles:
@@ -102,34 +105,34 @@ def test_fresh_samples_in_every_cycle() -> None:
     assert len(seeds) == 50 * 20
 
 
-def test_a_phase_is_a_benchmark_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def executed(monkeypatch: pytest.MonkeyPatch, missing: int) -> list[RunSpec]:
+    """The specs of the phases from now on. Each of them ends with so many samples missing."""
+    specs: list[RunSpec] = []
+    result = Result(pass_at_k={1: 0.0}, missing=missing)
+    monkeypatch.setattr(phases, "execute_in_child", lambda spec, *_: specs.append(spec) or result)
+    return specs
+
+
+def test_a_phase_is_an_ordinary_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Of the problems that the plan names; its limit has been kept when they were named."""
-    called: list[list[str]] = []
-    monkeypatch.setattr(child, "run", lambda words, cancel: called.append(words) or 3)
-    plan = replace(PLAN, common=("--max-tokens", "9"))
+    specs = executed(monkeypatch, missing=1)
+    plan = replace(PLAN, settings=RunSettings(max_tokens=9))
     output = tmp_path / "x.json"
-    with pytest.raises(PhaseFailed) as caught:
+    with pytest.raises(PhaseFailed):
         runner(plan, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(8, 0.8), 7, output)
-    assert caught.value.status == 3
-    (words,) = called
-    given = dict(zip(words[3::2], words[4::2], strict=True))
-    assert words[:3] == ["halo_forge", "benchmark", "run"]
-    assert given == {
-        "--model": "m", "--prompts": "train", "--only": "ids", "--samples": "8", "--k": "1,5,8", "--temperature": "0.8",
-        "--seed": "7", "--output": str(output), "--max-tokens": "9",
-    }  # fmt: skip
+    given: Any = {"samples": 8, "k": [1, 5, 8], "temperature": 0.8, "seed": 7, "max_tokens": 9}
+    assert specs == [RunSpec(model="m", prompts="train", only="ids", output=output, **given)]
 
 
 def test_the_base_has_its_models_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Not that of its directory, which may be a hash; a run that was begun under another name goes on with it."""
-    called: list[list[str]] = []
-    monkeypatch.setattr(child, "run", lambda words, cancel: called.append(words) or 3)
+    specs = executed(monkeypatch, missing=1)
     run = runner(replace(PLAN, model="smollm2-135m", base=tmp_path / "0a1b"), tmp_path)
     (tmp_path / "old.run.json").write_text('{"model": {"name": "0a1b"}}')
     for name in ("new.json", "old.json"):
         with pytest.raises(PhaseFailed):
             run.sample(tmp_path / "0a1b", "train", Path("ids"), Sampling(8, 0.8), 7, tmp_path / name)
-    assert [words[words.index("--model-name") + 1] for words in called] == ["smollm2-135m", "0a1b"]
+    assert [spec.model_name for spec in specs] == ["smollm2-135m", "0a1b"]
 
 
 @pytest.mark.parametrize(
@@ -145,8 +148,7 @@ def test_the_base_has_its_models_name(tmp_path: Path, monkeypatch: pytest.Monkey
 def test_what_is_complete_is_not_done_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, content: str | None, complete: bool
 ) -> None:
-    called: list[object] = []
-    monkeypatch.setattr(child, "run", lambda words, cancel: called.append(words) or 0)
+    called = executed(monkeypatch, missing=0)
     if content is not None:
         (tmp_path / "x.json").write_text(content)
     assert is_complete(tmp_path / "x.json") is complete
@@ -213,14 +215,22 @@ def test_once_a_model_was_tested_the_control_may_come_or_go(tmp_path: Path) -> N
     assert not place.sham.selection.exists()
 
 
-@pytest.mark.parametrize(("tokens", "same"), [("9", True), ("8", False)])
-def test_what_decides_nothing_may_always_change(tmp_path: Path, tokens: str, same: bool) -> None:
-    before = replace(PLAN, common=("--max-tokens", "9", "--workers", "8", "--hardware-metrics", "--unsafe"))
+@pytest.mark.parametrize("as_words", [False, True], ids=["as settings", "as earlier versions stored them"])
+@pytest.mark.parametrize(("tokens", "same"), [(9, True), (8, False)])
+def test_what_decides_nothing_may_always_change(tmp_path: Path, tokens: int, same: bool, as_words: bool) -> None:
+    shared: Any = {"unsafe": True, "time_limit": 2, "compile_flags": "-O1 -w", "engine_option": ["a=1", "b=2"]}
+    stored = replace(PLAN, settings=RunSettings(max_tokens=9, workers=8, **shared)).identity()
+    if as_words:
+        del stored["settings"]
+        stored["common"] = shlex.split(
+            "--verifier auto --engine auto --max-tokens 9 --time-limit 2.0 --compile-flags '-O1 -w' --workers 8 "
+            "--engine-option a=1 --engine-option b=2 --hardware-metrics --unsafe"
+        )
     place = begun(tmp_path, done=3)
-    place.plan.write_text(json.dumps(before.identity()))
+    place.plan.write_text(json.dumps(stored))
     place.final.write_text("{}")
-    now = replace(before, limit=None, common=("--max-tokens", tokens, "--no-hardware-metrics", "--unsafe"))
-    with nullcontext() if same else pytest.raises(StoreError, match=r"common: .*max-tokens"):
+    now = replace(PLAN, limit=None, settings=RunSettings(max_tokens=tokens, hardware_metrics=False, **shared))
+    with nullcontext() if same else pytest.raises(StoreError, match=r"\(max_tokens: 9 there, 8 now\)"):
         place.claim(now)
 
 

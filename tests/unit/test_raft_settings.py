@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.cli.raft_run import check_ranges, common_phase_options
+from halo_forge.cli.raft_run import check_ranges, phase_settings
 from halo_forge.cli.verbs.training import FullOptions
 from halo_forge.errors import UserError
 from halo_forge.types import PromptStyle
@@ -16,14 +16,13 @@ OPTIONS = FullOptions(model="m", max_tokens=96, hardware_metrics=False)
 
 
 def test_what_every_phase_gets() -> None:
-    assert common_phase_options(OPTIONS) == (
-        "--verifier", "auto", "--engine", "auto", "--top-p", "0.95", "--max-tokens", "96", "--no-hardware-metrics",
-    )  # fmt: skip
+    given = phase_settings(replace(OPTIONS, seed=3, fresh=True, limit=4, engine_option=["a=1"])).given()
+    assert given == {"top_p": 0.95, "max_tokens": 96, "hardware_metrics": False, "engine_option": {"a": "1"}}
 
 
 def test_a_base_model_with_a_chat_template_can_go_on_with_text() -> None:
-    words = common_phase_options(replace(OPTIONS, prompt_style=PromptStyle.COMPLETION))
-    assert words[words.index("--prompt-style") + 1] == "completion"
+    settings = phase_settings(replace(OPTIONS, prompt_style=PromptStyle.COMPLETION))
+    assert settings.sampling_settings().prompt_style is PromptStyle.COMPLETION
 
 
 @pytest.mark.parametrize(

@@ -6,10 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.cli.arguments import load_chosen
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
 from halo_forge.raft.split import concept, overlap, refuse_overlap, split
+from halo_forge.runs.inputs import choose_problems
+from halo_forge.runs.spec import RunSpec
 from halo_forge.types import Problem
 from rafting import asked, problem
 
@@ -104,7 +105,8 @@ def test_too_few_concepts(found: list[Problem]) -> None:
 
 def chosen(tmp_path: Path, content: bytes, limit: int | None = None) -> list[str]:
     (tmp_path / "ids").write_bytes(content)
-    return [p.id for p in load_chosen("demo", limit, str(tmp_path / "ids")).problems]
+    spec = RunSpec(model="m", prompts="demo", limit=limit, only=tmp_path / "ids")
+    return [p.id for p in choose_problems(spec).problems.problems]
 
 
 def test_only_these_in_the_sets_order(tmp_path: Path) -> None:
@@ -128,4 +130,4 @@ def test_ids_behind_a_limit_are_unknown(tmp_path: Path) -> None:
     with pytest.raises(ProblemFileError, match="demo has no problem"):
         chosen(tmp_path, last.encode(), limit=2)
     with pytest.raises(ProblemFileError, match=r"--only .*nowhere"):
-        load_chosen("demo", None, str(tmp_path / "nowhere"))
+        choose_problems(RunSpec(model="m", prompts="demo", only=tmp_path / "nowhere"))

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import re
 import threading
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from halo_forge.cli import reporting
 from halo_forge.raft.record import read_run
+from halo_forge.runs import publish
+from halo_forge.runs.events import Event, Note
+from halo_forge.store import RunFiles
 from halo_forge.tracking.base import Record
 from halo_forge.tracking.record import raft_records
 from halo_forge.types import JSONObject
@@ -64,9 +68,15 @@ def test_settings_are_the_plan_without_the_ids() -> None:
     assert "training/epochs" in settings
 
 
-def test_a_tracker_that_fails_gets_the_rest_the_next_time(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
+def tracked(trackers: tuple[str, ...], data: Any, file: Path) -> str:
+    """What is said when a summary is logged."""
+    events: list[Event] = []
+    records = partial(raft_records, read_run(data), summary=file)
+    publish.track(trackers, RunFiles.of(file), records, events.append, threading.Event())
+    return "\n".join(event.text for event in events if isinstance(event, Note))
+
+
+def test_a_tracker_that_fails_gets_the_rest_the_next_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     posted: list[tuple[str, int]] = []
     broken = True
 
@@ -74,14 +84,13 @@ def test_a_tracker_that_fails_gets_the_rest_the_next_time(
         posted.append((tracker, record.step))
         return "no route" if broken and record.step == 1 else None
 
-    monkeypatch.setattr(reporting, "post", post)
+    monkeypatch.setattr(publish, "post", post)
     data, file = summary(), tmp_path / "summary.json"
     steps = len(data["cycles"])
 
     def log() -> str:
         posted.clear()
-        reporting.track_raft(("wandb",), data, file, threading.Event())
-        return capsys.readouterr().err
+        return tracked(("wandb",), data, file)
 
     assert "wandb: not logged: no route; the result is kept" in log()
     assert posted == [("wandb", 0), ("wandb", 1)]
@@ -96,5 +105,5 @@ def test_a_tracker_that_fails_gets_the_rest_the_next_time(
 
 
 def test_no_tracker_leaves_no_file(tmp_path: Path) -> None:
-    reporting.track_raft((), summary(), tmp_path / "summary.json", threading.Event())
+    assert not tracked((), summary(), tmp_path / "summary.json")
     assert list(tmp_path.iterdir()) == []

@@ -12,10 +12,11 @@ import pyarrow
 import pytest
 from pyarrow import ipc, parquet
 
-from halo_forge.cli.arguments import load_chosen
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
 from halo_forge.problems.samples import read_samples
+from halo_forge.runs.inputs import choose_problems
+from halo_forge.runs.spec import RunSpec
 from halo_forge.types import Case, Problem
 
 TEXTS = ("007", "1e3", "NA", "TRUE", "2026-12-22", "null", "-0", "a, b", 'say "hi"', "two\nlines")
@@ -124,7 +125,7 @@ def test_ids_match_in_any_form(tmp_path: Path, spelling: str, encoding: str) -> 
     (tmp_path / "p.jsonl").write_text(f'{{"id": "{CAFE}", "prompt": "a"}}\n{{"id": "other", "prompt": "b"}}\n')
     (tmp_path / "ids.txt").write_text(f"{spelling}\n\n", encoding=encoding)
     (tmp_path / "s.csv").write_text(f'task_id,solution\n"{spelling}",007\n', encoding=encoding)
-    chosen = load_chosen(str(tmp_path / "p.jsonl"), None, str(tmp_path / "ids.txt"))
+    chosen = choose_problems(RunSpec(model="m", prompts=tmp_path / "p.jsonl", only=tmp_path / "ids.txt")).problems
     assert [problem.id for problem in chosen.problems] == [CAFE]
     assert [(one.problem_id, one.text) for one in read_samples(str(tmp_path / "s.csv"), chosen)] == [(CAFE, "007")]
 

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.cli.config import check_trackers
 from halo_forge.errors import UserError
 from halo_forge.result import Result
+from halo_forge.runs.fields import check_trackers
 from halo_forge.tracking.base import TRACKERS, Record
 from halo_forge.tracking.logged import LoggedRecords
 from halo_forge.tracking.post import post

@@ -14,12 +14,12 @@ from typing import Annotated
 import typer
 
 from halo_forge import __version__
-from halo_forge.cli import STOPPED
+from halo_forge.cli import NOT_DONE, STOPPED, USERS_MISTAKE
+from halo_forge.cli.options import command
 from halo_forge.cli.terminal import err
 from halo_forge.cli.verbs import benchmark, serve, tools, training
 from halo_forge.errors import Cancelled, HaloForgeError, UserError
 
-USERS_MISTAKE, NOT_DONE = 2, 3
 _STDOUT = 1
 _NO_ROOM = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
 
@@ -38,13 +38,29 @@ app = typer.Typer(
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog=FIRST_STEPS,
 )
-app.add_typer(benchmark.app, name="benchmark")
-app.add_typer(training.sft, name="sft")
-app.add_typer(training.raft, name="raft")
+benchmarks = typer.Typer(no_args_is_help=True, help="Measure models.")
+sft = typer.Typer(no_args_is_help=True, help="Train on answers that you have.")
+raft = typer.Typer(no_args_is_help=True, help="Train on the model's own programs that a verifier accepted.")
+
+benchmarks.command("run", help=benchmark.RUN_HELP)(command(benchmark.RunOptions, "benchmark:run_benchmark"))
+benchmarks.command("score", help=benchmark.SCORE_HELP)(command(benchmark.ScoreOptions, "benchmark:score_samples"))
+benchmarks.command("full", help=training.FULL_HELP)(command(training.FullOptions, "raft_run:run_full"))
+benchmarks.command("merge", help=benchmark.MERGE_HELP)(command(benchmark.MergeOptions, "benchmark:merge_results"))
+benchmarks.command("compare", help=benchmark.COMPARE_HELP)(
+    command(benchmark.CompareOptions, "comparing:compare_results")
+)
+benchmarks.command("report", help=benchmark.REPORT_HELP)(command(benchmark.ReportOptions, "reporting:report_results"))
+sft.command("train", help=training.SFT_HELP)(command(training.SftOptions, "sft_training:run_sft"))
+raft.command("train", help=training.RAFT_HELP)(command(training.RaftTrainOptions, "raft_run:run_raft"))
+tools.data.command("check", help=tools.CHECK_HELP)(command(tools.CheckOptions, "data_check:check_set"))
+
+app.add_typer(benchmarks, name="benchmark")
+app.add_typer(sft, name="sft")
+app.add_typer(raft, name="raft")
 app.add_typer(tools.data, name="data")
 app.add_typer(tools.models, name="models")
 app.add_typer(tools.verifiers, name="verifiers")
-app.command("serve", help=serve.HELP)(serve.serve)
+app.command("serve", help=serve.HELP)(command(serve.ServeOptions, "serving:run_server"))
 app.command("doctor")(tools.doctor)
 
 

@@ -6,8 +6,6 @@ import json
 from collections.abc import Sequence
 from pathlib import Path
 
-from halo_forge.cli.arguments import checked_folder, checked_page, file_or_in_folder, write_file
-from halo_forge.cli.config import ks_as_given, parse_metrics
 from halo_forge.cli.reporting import files_of, write_reports
 from halo_forge.cli.terminal import err, note, out
 from halo_forge.cli.verbs.benchmark import CompareOptions
@@ -17,6 +15,8 @@ from halo_forge.report.comparison_formats import to_csv, to_json, to_latex, to_m
 from halo_forge.report.comparison_terminal import render
 from halo_forge.result import Result
 from halo_forge.results.result_file import is_comparison
+from halo_forge.runs.fields import ks_as_given, parse_metrics
+from halo_forge.runs.outputs import checked_folder, checked_page, file_or_in_folder, write_file
 from halo_forge.store.files import RunFiles
 from halo_forge.store.lines import encode_document
 

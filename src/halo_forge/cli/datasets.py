@@ -1,21 +1,15 @@
-"""Implements `data list`, `data show` and `data check`."""
+"""Implements `data list` and `data show`."""
 
 from __future__ import annotations
 
 import json
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
 
-from halo_forge.cli.config import check_workers
-from halo_forge.cli.judging import NOT_ALL_JUDGED, open_judging
-from halo_forge.cli.terminal import err, note, out, stoppable
-from halo_forge.cli.verbs.tools import CheckOptions
+from halo_forge.cli.terminal import out
 from halo_forge.errors import UserError
 from halo_forge.problems import load_problems, problem_set_names
 from halo_forge.problems.benchmarks import BENCHMARKS
 from halo_forge.report.terminal import plain_table
-from halo_forge.types import Outcome, Sample
-from halo_forge.verifiers.verdict import judge
 
 _SHOWN = 200  # characters of a prompt, at most
 _LEAST_PROMPT = 20
@@ -80,34 +74,3 @@ def show_problem(problem_set: str, problem_id: str) -> None:
         if text is not None:
             console.print(f"\n{name}", style="dim")
             console.print(text.rstrip("\n"), soft_wrap=True)
-
-
-def check_set(options: CheckOptions) -> int:
-    """Judge every reference solution; returns the exit status."""
-    problems = load_problems(options.problem_set, options.limit)
-    solutions = [
-        (problem, Sample(problem.id, 0, problem.solution, form=problem.solution_form))
-        for problem in problems.problems
-        if problem.solution is not None
-    ]
-    if not solutions:
-        raise UserError(f"no problem of {options.problem_set} has a reference solution to check ('solution')")
-    check_workers(options.workers)
-    with (
-        stoppable() as cancel,
-        open_judging(problems, options, cancel) as judging,
-        ThreadPoolExecutor(judging.workers) as pool,
-    ):
-        verdicts = list(pool.map(lambda pair: judge(judging.verifier, *pair), solutions))
-    for verdict in verdicts:
-        if not verdict.passed:
-            out().print(f"{verdict.problem_id}: {verdict.outcome.value}", style="bold red")
-            out().print(verdict.detail, soft_wrap=True)
-    passed = sum(verdict.passed for verdict in verdicts)
-    out().print(f"{passed} of {len(verdicts)} reference solutions pass")
-    if without := len(problems.problems) - len(verdicts):
-        note(f"{without} problems have no reference solution")
-    if any(verdict.outcome is Outcome.JUDGE_ERROR for verdict in verdicts):
-        err().print("some could not be judged; halo-forge doctor may say why")
-        return NOT_ALL_JUDGED
-    return 0 if passed == len(verdicts) else 1

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import inspect
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Container
+from dataclasses import fields
 from functools import partial
 from importlib import import_module
 from typing import Annotated, Any, get_type_hints
@@ -147,6 +148,12 @@ Protocol = Annotated[
 Style = Annotated[PromptStyle, typer.Option(help="How problems are put to the model.")]
 
 
+def given(options: Any, names: Container[str]) -> dict[str, Any]:
+    """The options that have a value and are among `names`, by name."""
+    values = {field.name: getattr(options, field.name) for field in fields(options)}
+    return {name: value for name, value in values.items() if name in names and value is not None}
+
+
 def command(options: type[Any], function: str) -> Callable[..., None]:
     """A function for typer that calls `function` with the parsed options, and exits with the status that it returns.
 
@@ -154,13 +161,13 @@ def command(options: type[Any], function: str) -> Callable[..., None]:
         function: ``MODULE:NAME`` in `halo_forge.cli`. The module is imported only when the command runs.
     """
 
-    def called(**given: Any) -> None:
+    def called(**values: Any) -> None:
         module, _, name = function.partition(":")
-        raise typer.Exit(getattr(import_module(f"halo_forge.cli.{module}"), name)(options(**given)) or 0)
+        raise typer.Exit(getattr(import_module(f"halo_forge.cli.{module}"), name)(options(**values)) or 0)
 
     hints = get_type_hints(options, include_extras=True)
-    fields = inspect.signature(options).parameters.values()
-    parameters = [field.replace(annotation=hints[field.name]) for field in fields]
+    declared = inspect.signature(options).parameters.values()
+    parameters = [field.replace(annotation=hints[field.name]) for field in declared]
     called.__annotations__ = hints
     called.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
     return called

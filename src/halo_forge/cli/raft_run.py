@@ -7,12 +7,10 @@ from dataclasses import fields, replace
 from functools import cache, partial
 from pathlib import Path
 
-from halo_forge.cli import training
-from halo_forge.cli.arguments import checked_page, trainable
-from halo_forge.cli.config import check_engine_options, check_sampling, check_trackers, check_workers, safe_name
-from halo_forge.cli.judging import open_judging
-from halo_forge.cli.reporting import files_of_run, track_raft, write_raft_page
-from halo_forge.cli.terminal import note, out, stoppable
+from halo_forge.cli import NOT_DONE, training
+from halo_forge.cli.options import given
+from halo_forge.cli.reporting import files_of_run, write_raft_page
+from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.training import check_export, export
 from halo_forge.cli.verbs.training import FullOptions, RaftOptions, RaftTrainOptions
 from halo_forge.errors import PhaseFailed, UserError
@@ -25,10 +23,20 @@ from halo_forge.raft.examples import load_tokenizer
 from halo_forge.raft.loop import Cycles, run
 from halo_forge.raft.phases import Runner, Trainer, check_installed
 from halo_forge.raft.plan import Plan, RunPaths, Sampling
+from halo_forge.raft.record import read_run
 from halo_forge.raft.select import Rules
 from halo_forge.raft.split import Split, concept, refuse_overlap, refuse_trained_on, split
+from halo_forge.report.progress import Display
 from halo_forge.report.raft_text import FEW, render
-from halo_forge.types import PromptStyle
+from halo_forge.runs.events import Listener
+from halo_forge.runs.fields import check_trackers
+from halo_forge.runs.inputs import trainable
+from halo_forge.runs.judging import open_judging
+from halo_forge.runs.outputs import checked_page, safe_name
+from halo_forge.runs.publish import track
+from halo_forge.runs.spec import RunSettings
+from halo_forge.store import RunFiles
+from halo_forge.tracking.record import raft_records
 
 TRAINING_SETS = {"demo": "demo-train"}  # set that is only for testing -> set to train on
 
@@ -72,14 +80,14 @@ def _refuse_test_set(option: str, name: str | None) -> None:
 
 def _run(options: FullOptions, parts: Split) -> int:
     weights = check_export(options.export)
-    with stoppable() as cancel:
-        _check_sampling_and_judging(options, cancel)
+    with stoppable() as cancel, Display(err()) as display:
+        _check_judging(options, phase_settings(options), display, cancel)
         check_installed()
         source = find_model(options.model)
         default = Path("results", f"full-{safe_name(source.name, options.prompts)}")
         place = RunPaths(default if options.output is None else Path(options.output))
         page, trackers = checked_page(options.html, files_of_run(place)), check_trackers(options.track or ())
-        base = trainable(source, cancel)
+        base = trainable(source, display, cancel)
         find_model(str(base), options.engine)  # checks that this engine can run the trained model
         plan = _plan(options, base, parts)
         refuse_trained_on(base, plan)
@@ -95,12 +103,13 @@ def _run(options: FullOptions, parts: Split) -> int:
                 base, SamplingSettings(system_prompt=options.system_prompt, prompt_style=options.prompt_style)
             )
 
-        cycles = Cycles(plan, place, Runner(plan, cancel, progress, trainer), {p.id: p for p in parts.train}, words)
+        runner = Runner(plan, cancel, progress, trainer, display)
+        cycles = Cycles(plan, place, runner, {p.id: p for p in parts.train}, words)
         try:
             summary = run(cycles, resumed)
         except PhaseFailed as failed:
             note(f"{failed}; run the same command to go on")
-            return failed.status
+            return NOT_DONE
         finally:
             place.close_session()
         chosen = place.cycle(summary["chosen_cycle"])
@@ -112,25 +121,15 @@ def _run(options: FullOptions, parts: Split) -> int:
         console.print(f"summary  {place.summary}", markup=False, soft_wrap=True)
         console.print(f"model    {chosen.final_model}", markup=False, soft_wrap=True)
         write_raft_page(page, summary, place.summary)
-        track_raft(trackers, summary, place.summary, cancel)
+        records = partial(raft_records, read_run(summary), summary=place.summary)
+        track(trackers, RunFiles.of(place.summary), records, display, cancel)
     return 0
 
 
-def _check_sampling_and_judging(options: FullOptions, cancel: threading.Event) -> None:
-    """Check the options that are for ``benchmark run`` before anything is written.
-
-    A run that was started with a mistake in its options could not be resumed.
-    """
-    check_sampling(
-        SamplingSettings(
-            temperature=options.temperature, top_p=options.top_p, max_tokens=options.max_tokens, seed=options.seed,
-            system_prompt=options.system_prompt, prompt_style=options.prompt_style,
-        )
-    )  # fmt: skip
-    check_workers(options.workers)
-    check_engine_options(tuple(options.engine_option or ()))
+def _check_judging(options: FullOptions, settings: RunSettings, listener: Listener, cancel: threading.Event) -> None:
+    """Check that the problems can be judged, before anything is written: a run with a mistake could not be resumed."""
     for prompts in dict.fromkeys(filter(None, (options.prompts, options.train_prompts))):
-        with open_judging(load_problems(prompts), options, cancel):
+        with open_judging(load_problems(prompts), settings, listener, cancel):
             pass
 
 
@@ -149,7 +148,7 @@ def _plan(options: FullOptions, base: Path, parts: Split) -> Plan:
         cycles=options.cycles,
         drawn=Sampling(options.train_samples, options.train_temperature),
         tested=Sampling(options.samples, options.temperature),
-        common=common_phase_options(options),
+        settings=phase_settings(options),
         rules=Rules(options.keep, options.per_problem, options.solved_above, options.seed),
         training=training.training_settings(options),
         go_on=options.go_on,
@@ -159,26 +158,19 @@ def _plan(options: FullOptions, base: Path, parts: Split) -> Plan:
     )
 
 
-def common_phase_options(options: RaftOptions) -> tuple[str, ...]:
-    """The command-line options that all ``benchmark run`` phases share."""
-    given = {
-        "--verifier": options.verifier,
-        "--engine": options.engine,
-        "--top-p": options.top_p,
-        "--max-tokens": options.max_tokens,
-        "--system-prompt": options.system_prompt,
-        "--prompt-style": None if options.prompt_style is PromptStyle.AUTO else options.prompt_style.value,
-        "--time-limit": options.time_limit,
-        "--memory-limit": options.memory_limit,
-        "--compile-flags": options.compile_flags,
-        "--python": options.python,
-        "--workers": options.workers,
-        "--cluster": options.cluster,
+def phase_settings(options: RaftOptions) -> RunSettings:
+    """The settings that all phases share. The others mean something else here, or differ from phase to phase."""
+    shared = RunSettings.model_fields.keys() - {
+        "samples",
+        "temperature",
+        "seed",
+        "limit",
+        "output",
+        "html",
+        "track",
+        "fresh",
     }
-    words = [word for name, value in given.items() if value is not None for word in (name, str(value))]
-    words += [word for option in options.engine_option or () for word in ("--engine-option", option)]
-    words.append("--hardware-metrics" if options.hardware_metrics else "--no-hardware-metrics")
-    return tuple(words + ["--unsafe"] * options.unsafe)
+    return RunSettings(**given(options, shared))
 
 
 def check_ranges(options: FullOptions) -> None:

@@ -1,31 +1,23 @@
-"""What happens to a result: loads and compares results, writes reports and figures, and logs to trackers.
-
-A failure of a tracker (``--track``) does not affect the result.
-"""
+"""Implements `benchmark report`: loads results, and writes their reports and figures."""
 
 from __future__ import annotations
 
 import json
-import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
-from halo_forge.cli.arguments import checked_folder, checked_page, write_file
-from halo_forge.cli.config import ks_as_given
-from halo_forge.cli.terminal import err, note
+from halo_forge.cli.terminal import note
 from halo_forge.cli.verbs.benchmark import ReportOptions
 from halo_forge.comparison import side_by_side
 from halo_forge.comparison.types import Comparison
-from halo_forge.errors import ResultFileError, StoreError, UserError, quote_path
+from halo_forge.errors import ResultFileError, UserError, quote_path
 from halo_forge.raft.plan import RunPaths
 from halo_forge.raft.record import is_summary, read_run
 from halo_forge.result import Result
 from halo_forge.results import evidence_of, load_results
+from halo_forge.runs.fields import ks_as_given
+from halo_forge.runs.outputs import checked_folder, checked_page, write_file
 from halo_forge.store import RunFiles
-from halo_forge.tracking.base import Record
-from halo_forge.tracking.logged import LoggedRecords
-from halo_forge.tracking.post import post
-from halo_forge.tracking.record import raft_records, record_of
 from halo_forge.types import JSONObject
 
 _SUMMARY_KEY = b'"chosen_cycle"'
@@ -62,16 +54,6 @@ def write_reports(comparison: Comparison, page: Path | None, folder: Path | None
         for name, content in figures(comparison, evidences):
             write_file(folder / name, content)
             note(f"figure   {folder / name}")
-
-
-def write_page_of_run(page: Path, result: Path) -> None:
-    """Write the HTML report of a finished run from its files."""
-    try:
-        results = load([str(result)])
-    except ResultFileError as error:
-        note(f"no report: {error}")
-        return
-    write_reports(side_by_side(results), page, None)
 
 
 def files_of(results: Sequence[Result]) -> list[Path]:
@@ -149,49 +131,3 @@ def write_raft_page(page: Path | None, summary: JSONObject, file: Path) -> None:
         ) from None
     write_file(page, content)
     note(f"report   {page}")
-
-
-_AGAIN = "the result is kept; run the same command again to log it"
-
-
-def track(trackers: tuple[str, ...], result: Result, files: RunFiles, cancel: threading.Event) -> None:
-    """Log a complete result once to each tracker, and print a line on whether that worked."""
-    if result.missing or result.unscored:
-        note(f"not logged to {', '.join(trackers)}: only a complete result is")
-        return
-    _log_to_all(trackers, files, lambda run_id: [record_of(result, run_id, files.result)], cancel)
-
-
-def track_raft(trackers: tuple[str, ...], summary: JSONObject, file: Path, cancel: threading.Event) -> None:
-    """Log a RAFT run cycle by cycle, and print a line on whether that worked. `file` holds its summary."""
-    _log_to_all(trackers, RunFiles.of(file), lambda run_id: raft_records(read_run(summary), run_id, file), cancel)
-
-
-def _log_to_all(
-    trackers: tuple[str, ...], files: RunFiles, records_of: Callable[[str], list[Record]], cancel: threading.Event
-) -> None:
-    if not trackers:
-        return
-    try:
-        logged = LoggedRecords.read(files.trackers)
-        records = records_of(logged.run_id)
-        for tracker in trackers:
-            _log(tracker, records, logged, cancel)
-    except StoreError as error:
-        note(f"not logged: {error}; {_AGAIN}")
-
-
-def _log(tracker: str, records: Sequence[Record], logged: LoggedRecords, cancel: threading.Event) -> None:
-    """Log the records that the tracker does not have yet. After a failure, the rest is left for the next time."""
-    missing = [record for record in records if not logged.has(tracker, record)]
-    if not missing:
-        note(f"{tracker}: has this result already, as run {logged.run_id}")
-    for record in missing:
-        with err().status(f"logging to {tracker} …"):
-            reason = post(tracker, record, cancel)
-        if reason is not None:
-            note(f"{tracker}: not logged: {reason}; {_AGAIN}")
-            return
-        logged.add(tracker, record)
-    if missing:
-        note(f"{tracker}: logged as run {logged.run_id}")

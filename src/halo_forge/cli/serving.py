@@ -7,11 +7,11 @@ from contextlib import closing
 from ipaddress import ip_address
 
 from halo_forge.cli import STOPPED
-from halo_forge.cli.config import check_workers
 from halo_forge.cli.terminal import note, stoppable
 from halo_forge.cli.verbs.serve import ServeOptions
 from halo_forge.errors import UserError, pip_install, quote
 from halo_forge.judge import Judge
+from halo_forge.runs.spec import JudgingSettings
 from halo_forge.verifiers.interpreter import find_interpreter
 
 _BACKLOG = 2048
@@ -28,7 +28,7 @@ def run_server(options: ServeOptions) -> int:
     except ModuleNotFoundError as error:
         raise UserError(f"{error.name} is not installed; run: {pip_install('halo-forge[serve]')}") from error
     check_access(options.host, options.token)
-    workers = check_workers(options.workers)
+    workers = JudgingSettings(workers=options.workers).worker_count
     if options.queue < 0:
         raise UserError(f"--queue {options.queue}: give 0 or more")
     python = None if options.python is None else find_interpreter(options.python)

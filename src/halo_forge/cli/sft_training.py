@@ -12,8 +12,7 @@ from pathlib import Path
 from halo_forge import __version__
 from halo_forge.cache import file_sha256
 from halo_forge.cli import training
-from halo_forge.cli.arguments import trainable
-from halo_forge.cli.terminal import note, out, stoppable
+from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.verbs.training import SftOptions
 from halo_forge.errors import StoreError, UserError
 from halo_forge.models.base import SamplingSettings
@@ -27,6 +26,8 @@ from halo_forge.raft.plan import CyclePaths
 from halo_forge.raft.sft_data import read_data
 from halo_forge.raft.summary import measured_training, training_figures
 from halo_forge.raft.training import ADAPTER, FINAL_MODEL, TrainSettings, read_figures
+from halo_forge.report.progress import Display
+from halo_forge.runs.inputs import trainable
 from halo_forge.store import files
 from halo_forge.store.identity import differences
 from halo_forge.store.lines import encode_document
@@ -51,7 +52,8 @@ def run_sft(options: SftOptions) -> int:
     place = SftPaths(Path(options.output))
     _check_data(options.data, place)
     with stoppable() as cancel:
-        base = trainable(source, cancel)
+        with Display(err()) as display:
+            base = trainable(source, display, cancel)
         _check_place(place.root, base)
         sha256 = None
         if os.path.isfile(options.data):  # if not, the code that loads it reports any error

@@ -92,10 +92,7 @@ _SHOW_CURSOR = b"\x1b[?25h\n"  # the progress display hid it
 
 @contextlib.contextmanager
 def stoppable() -> Iterator[threading.Event]:
-    """Yield an event that Ctrl-C or SIGTERM sets. A second signal ends the process at once.
-
-    A signal that was blocked until now is delivered too (see `raft.child`).
-    """
+    """Yield an event that Ctrl-C or SIGTERM sets. A second signal ends the process at once."""
     cancel = threading.Event()
 
     def stop(_number: int, _frame: FrameType | None) -> None:
@@ -106,10 +103,8 @@ def stoppable() -> Iterator[threading.Event]:
         cancel.set()
 
     before = {number: signal.signal(number, stop) for number in _SIGNALS}
-    held_back = signal.pthread_sigmask(signal.SIG_UNBLOCK, _SIGNALS)
     try:
         yield cancel
     finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, held_back)
         for number, handler in before.items():
             signal.signal(number, handler)

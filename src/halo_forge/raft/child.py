@@ -1,12 +1,7 @@
-"""Runs the phases as child processes and stops them together with this process.
+"""Runs a training as a child process, and stops it together with this process.
 
-Each phase has its own process, so that all memory is released between generating and training. The children are in
-their own session and receive Ctrl-C only from this process, once, so that they stop as if started by hand. They begin
-with SIGINT blocked and unblock it when they can handle it. Otherwise Python would be interrupted during an import or at
-exit and print a long traceback.
-
-The kernel kills the children if this process is killed, so that none of them still holds a run's lock when the same
-command is started again.
+All its memory is then released before the next samples are generated. The child is in its own session and has SIGINT
+blocked, so Ctrl-C is for this process alone. The kernel kills the child if this process is killed.
 """
 
 from __future__ import annotations
@@ -29,31 +24,12 @@ _PR_SET_PDEATHSIG = 1
 _libc = ctypes.CDLL(None)
 
 
-def run(arguments: Sequence[str], cancel: threading.Event) -> int:
-    """Run ``python -m`` with `arguments`, and return its exit status.
-
-    Standard error is inherited and standard output is discarded. The child has to unblock SIGINT once it can handle it.
-
-    Raises:
-        Cancelled: `cancel` was set, and the child has ended.
-    """
-    with _started(arguments, subprocess.DEVNULL) as process:
-        while process.poll() is None and not cancel.is_set():
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                process.wait(_BEAT_S)
-        if cancel.is_set():
-            process.send_signal(signal.SIGINT)
-            process.wait()
-            raise Cancelled("stopped")
-        return process.returncode
-
-
 def listen(
     arguments: Sequence[str], cancel: threading.Event, hear: Callable[[str], None], log: int,
 ) -> int:  # fmt: skip
-    """Like `run`, but pass each line of standard output to `hear`, and write standard error to the file `log`.
+    """Run ``python -m`` with `arguments`, and return its exit status.
 
-    The child never receives SIGINT.
+    Each line of standard output is passed to `hear`, and standard error is written to the file `log`.
 
     Raises:
         Cancelled: `cancel` was set. The child is killed at once, because its work cannot be resumed.

@@ -1,7 +1,6 @@
-"""Runs the phases of RAFT as processes: sampling and judging with ``benchmark run``, and training.
+"""Runs the phases of RAFT as processes: sampling and judging as ordinary runs, and training.
 
-Training data is therefore generated and judged in exactly the same way as reported results. A phase gets its options as
-a command line, because ``plan.json`` and ``summary.json`` store them in that form, and a user can repeat it by hand.
+Training data is therefore generated and judged in exactly the same way as reported results.
 """
 
 from __future__ import annotations
@@ -16,11 +15,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
-from halo_forge.errors import PhaseFailed, TrainingError
+from halo_forge.errors import PhaseFailed, RunKilled, TrainingError
 from halo_forge.models.registry import find_model, not_installed, require_packages
 from halo_forge.raft import child
 from halo_forge.raft.plan import CyclePaths, Plan, Sampling
 from halo_forge.raft.training import ADAPTER, FIGURES, FINAL_MODEL, Job, Step, TrainSettings
+from halo_forge.runs.child import execute_in_child
+from halo_forge.runs.events import Listener
+from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.identity import read_identity
 from halo_forge.types import JSONObject
@@ -114,7 +116,6 @@ def _ended(status: int, log: Path) -> str:
 
 
 _KS = (1, 5, 8, 10)
-_KILLED = 3  # the same exit status as when not everything could be judged
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,6 +126,7 @@ class Runner:
     cancel: threading.Event
     progress: Progress
     trainer: Trainer
+    listener: Listener
 
     def sample(
         self, model: Path, prompts: str, ids: Path, how: Sampling, seed: int, output: Path, *, partly: bool = False,
@@ -135,38 +137,39 @@ class Runner:
             partly: accept samples that could not be judged, because they are not trained on.
 
         Raises:
-            PhaseFailed: sampling failed and has reported why.
+            PhaseFailed: samples are missing or not judged; `listener` was told why.
             Cancelled: the run was stopped.
         """
         if is_complete(output, partly=partly):
             return
-        ks = ",".join(str(k) for k in sorted({*_KS, how.samples}) if k <= how.samples)
-        status = child.run(
-            [
-                "halo_forge", "benchmark", "run", "--model", str(model), "--prompts", prompts,
-                "--only", str(ids), "--samples", str(how.samples), "--k", ks, "--temperature", str(how.temperature),
-                "--seed", str(seed), "--output", str(output), *self._named(model, output), *self.plan.common,
-            ],
-            self.cancel,
-        )  # fmt: skip
-        if status == -signal.SIGKILL:
-            raise PhaseFailed(
-                f"{output} is not complete: its process was killed, as the system does when memory runs out; a smaller "
-                "model, or fewer --workers, may do with less", _KILLED,
-            )  # fmt: skip
-        if status and not (partly and is_complete(output, partly=True)):
-            raise PhaseFailed(f"{output} is not complete", status if status > 0 else _KILLED)
+        spec = RunSpec(
+            **self.plan.settings.given(),
+            model=model,
+            model_name=self._name(model, output),
+            prompts=prompts,
+            only=ids,
+            samples=how.samples,
+            k=[k for k in {*_KS, how.samples} if k <= how.samples],
+            temperature=how.temperature,
+            seed=seed,
+            output=output,
+        )
+        try:
+            result = execute_in_child(spec, self.listener, self.cancel)
+        except RunKilled as killed:
+            raise PhaseFailed(f"{output} is not complete: {killed}") from killed
+        if result.missing or (result.unscored and not partly):
+            raise PhaseFailed(f"{output} is not complete")
 
-    def _named(self, model: Path, output: Path) -> list[str]:
-        """Options that give the base model its name in results, because its directory may be named after a hash.
+    def _name(self, model: Path, output: Path) -> str | None:
+        """The name of the base model in results, because its directory may be named after a hash.
 
         A run that was started before keeps its name.
         """
         if model != self.plan.base:
-            return []
+            return None
         begun = read_identity(RunFiles.of(output))
-        name = find_model(self.plan.model).name if begun is None else begun["model"]["name"]
-        return ["--model-name", name]
+        return find_model(self.plan.model).name if begun is None else str(begun["model"]["name"])
 
 
 def is_complete(result: Path, *, partly: bool = False) -> bool:

@@ -15,6 +15,7 @@ from halo_forge.raft.completion import back_up, is_complete, lock_directory
 from halo_forge.raft.enums import Control
 from halo_forge.raft.select import Rules
 from halo_forge.raft.training import ADAPTER, FIGURES, FINAL_MODEL, TrainSettings
+from halo_forge.runs.spec import RunSettings
 from halo_forge.store import files
 from halo_forge.store.identity import differences
 from halo_forge.store.lines import decode_line, encode_document, encode_line, read_lines
@@ -22,8 +23,12 @@ from halo_forge.types import JSONObject
 
 PLAN = "plan.json"
 _CHANGEABLE = ("training", "rules", "processes", "control", "cycles")
-# Option -> the number of its arguments in `Plan.common`, itself included
-_IRRELEVANT_OPTIONS = {"--workers": 2, "--cluster": 2, "--hardware-metrics": 1, "--no-hardware-metrics": 1}
+_IRRELEVANT = ("workers", "cluster", "hardware_metrics")  # of `Plan.settings`
+_FLAGS = {
+    "--hardware-metrics": ("hardware_metrics", True),
+    "--no-hardware-metrics": ("hardware_metrics", False),
+    "--unsafe": ("unsafe", True),
+}
 _SEEDS_APART = 1_000_003  # keeps the seeds of cycles apart, so that each cycle draws new samples for a prompt
 
 
@@ -49,7 +54,7 @@ class Plan:
         concepts: concepts of the problems of `test`, see `halo_forge.raft.split.concept`.
         drawn: sampling settings for the problems to train on.
         tested: sampling settings for the dev and test problems.
-        common: further options for every ``benchmark run``, as typed on the command line.
+        settings: what all phases that sample have in common.
         go_on: whether each cycle trains the model of the previous cycle and not the base.
         control: a control model to train and test too; ``None`` for none.
         processes: number of training processes, one for each GPU.
@@ -68,7 +73,7 @@ class Plan:
     cycles: int
     drawn: Sampling
     tested: Sampling
-    common: tuple[str, ...] = ()
+    settings: RunSettings = field(default_factory=RunSettings)
     rules: Rules = field(default_factory=Rules)
     training: TrainSettings = field(default_factory=TrainSettings)
     go_on: bool = False
@@ -78,7 +83,9 @@ class Plan:
 
     def identity(self) -> JSONObject:
         """The plan as JSON."""
-        data: JSONObject = json.loads(json.dumps({**asdict(self), "base": str(self.base)}))
+        data: JSONObject = json.loads(
+            json.dumps({**asdict(self), "base": str(self.base), "settings": self.settings.given()})
+        )
         return data
 
     def seed_of(self, cycle: int) -> int:
@@ -179,7 +186,7 @@ class RunPaths:
 
     def _refuse_other_settings(self, wanted: JSONObject) -> None:
         try:
-            stored = json.loads(self.plan.read_bytes())
+            stored = _in_todays_form(json.loads(self.plan.read_bytes()))
         except ValueError:
             raise StoreError(f"{self.plan} is damaged; choose another --output") from None
         found = differences(_relevant_settings(stored), _relevant_settings(wanted))
@@ -236,6 +243,22 @@ class RunPaths:
         files.atomic_write(self.sessions, map(encode_line, sessions))
 
 
+def _in_todays_form(stored: JSONObject) -> JSONObject:
+    """A stored plan. Earlier versions kept the settings of its phases as the words of a command line, in ``common``."""
+    if "common" not in stored:
+        return stored
+    settings: JSONObject = {"engine_option": []}
+    words = iter(stored["common"])
+    for word in words:
+        if word in _FLAGS:
+            settings.update([_FLAGS[word]])
+        elif word == "--engine-option":
+            settings["engine_option"].append(next(words, ""))
+        else:
+            settings[word.removeprefix("--").replace("-", "_")] = next(words, "")
+    return {**_without(stored, ("common",)), "settings": json.loads(json.dumps(RunSettings(**settings).given()))}
+
+
 def _without(identity: JSONObject, names: tuple[str, ...]) -> JSONObject:
     return {name: value for name, value in identity.items() if name not in names}
 
@@ -247,9 +270,5 @@ def _relevant_settings(identity: JSONObject) -> JSONObject:
     judge, hardware measurement, or how the model and the limit were typed if they mean the same.
     """
     training = {name: value for name, value in identity["training"].items() if name != "micro_batch"}
-    common = list(identity["common"])
-    for option, length in _IRRELEVANT_OPTIONS.items():
-        while option in common:
-            start = common.index(option)
-            del common[start : start + length]
-    return {**_without(identity, ("model", "limit")), "training": training, "common": common}
+    settings = _without(identity["settings"], _IRRELEVANT)
+    return {**_without(identity, ("model", "limit", "settings")), "training": training, **settings}

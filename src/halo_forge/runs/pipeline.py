@@ -24,8 +24,8 @@ from weakref import WeakValueDictionary
 
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError
 from halo_forge.models.base import GenerationRequest, Sampler
-from halo_forge.store import GeneratedSample, RunStore, Times
-from halo_forge.types import FinishReason, Problem, Sample, Verdict
+from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times
+from halo_forge.types import FinishReason, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import Verifier
 from halo_forge.verifiers.verdict import judge
 
@@ -35,8 +35,8 @@ _QUEUE_SIZE = 256  # generated samples that may wait in memory; their texts are 
 _POLL_S = 0.1  # how soon a thread notices that the run was cancelled
 
 
-class Listener(Protocol):
-    """Receives progress events. Called from several threads, so it has to be fast and thread-safe."""
+class Observer(Protocol):
+    """Is told of each sample. Called from several threads, so it has to be fast and thread-safe."""
 
     def generated(self, sample: Sample) -> None:
         """A model finished a sample."""
@@ -58,7 +58,7 @@ class Pipeline:
     verifier: Verifier
     problems: dict[str, Problem]
     store: RunStore
-    listener: Listener
+    observer: Observer
     workers: int
     cancel: threading.Event
     digest: Callable[[Problem, Sample], str | None] | None = None
@@ -110,7 +110,7 @@ class Pipeline:
             for sample in generate():
                 times = Times(generation_started_at=started, generated_at=time.time())
                 self.store.add_generated(sample, times)
-                self.listener.generated(sample)
+                self.observer.generated(sample)
                 if not self._put(GeneratedSample(sample, times)):
                     return
         except EngineError as error:
@@ -169,7 +169,7 @@ class Pipeline:
                 verdict = replace(known, index=sample.index, wall_s=wall_s, same_as=known.index)
             times = replace(generated.times, judging_started_at=started, judged_at=time.time())
             self.store.add_judged(sample, verdict, times)
-        self.listener.judged(sample, verdict)
+        self.observer.judged(sample, verdict)
 
     def _digest(self, problem: Problem, sample: Sample) -> str | None:
         if sample.finish_reason is FinishReason.ERROR:
@@ -210,3 +210,18 @@ def generate_missing(
     except Exception as error:  # may be any exception of the engine's code
         _log.exception("engine %s failed", sampler.info.engine)
         raise EngineError(f"engine {sampler.info.engine} failed: {type(error).__name__}: {error}") from error
+
+
+def with_unjudgeable(
+    judged: Iterable[JudgedSample], problems: Iterable[Problem], samples: int
+) -> Iterator[JudgedSample]:
+    """`judged`, with a judge error for each sample of a problem that cannot be judged.
+
+    Such samples are neither generated nor stored, so they are generated once their problem is repaired.
+    """
+    faults = {problem.id: problem.fault for problem in problems if problem.fault is not None}
+    yield from (one for one in judged if one.sample.problem_id not in faults)
+    for name, fault in faults.items():
+        for index in range(samples):
+            sample = Sample(name, index, "", n_tokens=0, prompt_tokens=0, think_tokens=0)
+            yield JudgedSample(sample, Verdict(name, index, Outcome.JUDGE_ERROR, compiled=None, detail=fault), Times())

@@ -9,7 +9,6 @@ from typing import Annotated
 import typer
 
 from halo_forge.cli import options
-from halo_forge.cli.verbs import training
 from halo_forge.types import PromptStyle
 
 # Shows first results within a minute on two processors.
@@ -108,7 +107,9 @@ class RunOptions:
     results_jsonl: options.ResultsJsonl = False
     html: options.Html = None
     track: options.Track = None
-    model_name: Annotated[str | None, typer.Option("--model-name", hidden=True)] = None  # for `benchmark full`
+    model_name: Annotated[
+        str | None, typer.Option(metavar="NAME", help="What results call the model.", show_default="after its file")
+    ] = None
     fresh: options.Fresh = False
     rejudge: Annotated[
         bool, typer.Option("--rejudge", help="Judge all texts that are there again; none is generated anew.")
@@ -138,7 +139,7 @@ Exit status: 0 every sample was judged, 2 a mistake in the command or its files,
 class ScoreOptions:
     """The options as given; ``None`` stands for the default."""
 
-    samples: Annotated[
+    samples_file: Annotated[
         str, typer.Argument(metavar="SAMPLES", parser=options.typed_path, help="A .jsonl or .json file, or a folder.")
     ]
     prompts: options.Prompts
@@ -274,12 +275,3 @@ class ReportOptions:
     ] = None
     baseline: options.Baseline = None
     force: Annotated[bool, typer.Option("--force", help="Show what is not comparable; the report says so.")] = False
-
-
-app = typer.Typer(no_args_is_help=True, help="Measure models.")
-app.command("run", help=RUN_HELP)(options.command(RunOptions, "benchmark_run:run_benchmark"))
-app.command("score", help=SCORE_HELP)(options.command(ScoreOptions, "benchmark_score:score_samples"))
-app.command("full", help=training.FULL_HELP)(options.command(training.FullOptions, "raft_run:run_full"))
-app.command("merge", help=MERGE_HELP)(options.command(MergeOptions, "merging:merge_results"))
-app.command("compare", help=COMPARE_HELP)(options.command(CompareOptions, "comparing:compare_results"))
-app.command("report", help=REPORT_HELP)(options.command(ReportOptions, "reporting:report_results"))

@@ -41,6 +41,3 @@ class ServeOptions:
     )
     queue: Annotated[int, typer.Option(help="Requests that may wait; further ones are refused.")] = 1024
     python: options.Python = None
-
-
-serve = options.command(ServeOptions, "serving:run_server")

@@ -66,8 +66,6 @@ class CheckOptions:
     unsafe: options.Unsafe = False
 
 
-data.command("check", help=CHECK_HELP)(options.command(CheckOptions, "datasets:check_set"))
-
 models = typer.Typer(no_args_is_help=True, help="See and fetch models.")
 
 
@@ -97,12 +95,13 @@ def list_models() -> None:
 @models.command()
 def pull(name: Annotated[str, typer.Argument(metavar="MODEL", help="A built-in one, or a hub id.")]) -> None:
     """Fetch a built-in model, or one from the hub."""
-    from halo_forge.cli.arguments import pulled
-    from halo_forge.cli.terminal import out, stoppable
+    from halo_forge.cli.terminal import err, out, stoppable
     from halo_forge.errors import UserError
     from halo_forge.models import hub
     from halo_forge.models.built_in import MODELS
     from halo_forge.models.registry import find_model
+    from halo_forge.report.progress import Display
+    from halo_forge.runs.inputs import pulled
 
     source = find_model(name)
     if source.hub_id is not None:
@@ -110,8 +109,9 @@ def pull(name: Annotated[str, typer.Argument(metavar="MODEL", help="A built-in o
         return
     if source.built_in is None:
         raise UserError(f"'{name}' is here or at a server; only {', '.join(MODELS)} and hub ids are fetched")
-    with stoppable() as cancel:
-        out().print(str(pulled(source.built_in, cancel)), soft_wrap=True)
+    with stoppable() as cancel, Display(err()) as display:
+        path = pulled(source.built_in, display, cancel)
+    out().print(str(path), soft_wrap=True)
 
 
 verifiers = typer.Typer(no_args_is_help=True, help="See what can be judged on this machine.")

@@ -127,8 +127,6 @@ class FullOptions(RaftOptions):
     track: options.Track = None
 
 
-raft = typer.Typer(no_args_is_help=True, help="Train on the model's own programs that a verifier accepted.")
-
 RAFT_HELP = """\
 Sample, judge, keep the right programs, train, repeat.
 
@@ -150,11 +148,6 @@ class RaftTrainOptions(RaftOptions):
 
     output: TrainDirectory = "models/raft"
 
-
-raft.command("train", help=RAFT_HELP)(options.command(RaftTrainOptions, "raft_run:run_raft"))
-
-
-sft = typer.Typer(no_args_is_help=True, help="Train on answers that you have.")
 
 SFT_HELP = """\
 Train an adapter on answers from a file, and merge it.
@@ -187,6 +180,3 @@ class SftOptions:
     hardware_metrics: options.HardwareMetrics = True
     export: Export = None
     fresh: options.Fresh = False
-
-
-sft.command("train", help=SFT_HELP)(options.command(SftOptions, "sft_training:run_sft"))

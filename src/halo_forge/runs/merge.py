@@ -1,4 +1,4 @@
-"""Implements `benchmark merge`: joins the results of all shards into the one that a single run would have given."""
+"""Joins the results of all shards into the one that a single run would have given."""
 
 from __future__ import annotations
 
@@ -10,17 +10,20 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from halo_forge.cli import arguments, config, reporting
-from halo_forge.cli import judging as judges
-from halo_forge.cli.terminal import note
-from halo_forge.cli.verbs.benchmark import MergeOptions
 from halo_forge.errors import ProblemFileError, ResultFileError, quote_path
 from halo_forge.optional_metrics import Metric
 from halo_forge.problems import load_problems
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.files import stem
 from halo_forge.result import Result
+from halo_forge.results import load_results
 from halo_forge.results.summary import summarize
+from halo_forge.runs.events import Listener, Note
+from halo_forge.runs.identity import run_differences
+from halo_forge.runs.judging import as_judged, measured_sessions
+from halo_forge.runs.outputs import checked_page, refuse_inputs, result_file, safe_name
+from halo_forge.runs.pipeline import with_unjudgeable
+from halo_forge.runs.publish import deliver, write_page
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.identity import differences, different_run, read_identity, summarized
 from halo_forge.store.lines import decode_line, read_lines, read_samples_file
@@ -81,50 +84,62 @@ class _Part:
         return self.result.hardware is not None and self.files.hardware.exists()
 
 
-def merge_results(options: MergeOptions) -> int:
-    """Join the results and return the exit status."""
-    arguments.refuse_inputs(options.output, (options.prompts,))
-    parts = sorted(map(_Part.of, _load(options.results)), key=lambda part: part.number)
+def merge(
+    results: Sequence[str], listener: Listener, *, prompts: str | None, output: str | None, html: str | None
+) -> Result:
+    """Join the results, and write the merged one.
+
+    Args:
+        prompts: where the problems are now; ``None`` for where the shards had them.
+    """
+    refuse_inputs(output, (prompts,))
+    parts = sorted(map(_Part.of, _load(results, listener)), key=lambda part: part.number)
     _check_complete(parts)
-    problems = _problems(parts, options.prompts)
+    problems = _problems(parts, prompts, listener)
     identity = _identity(parts, problems)
-    run = _run_settings(parts, problems)
+    run = _run_settings(parts, problems, listener)
     subject = parts[0].result.model or "run"
-    name = config.run_name(stem(subject) if "samples_file" in identity else subject, problems, None)
-    output = arguments.result_file(options.output, f"{name}-merged")
-    files = RunFiles.of(output)
-    if output.resolve() in {part.files.result.resolve() for part in parts}:
-        raise ResultFileError(f"{output} is one of the parts; choose another --output")
+    name = safe_name(stem(subject) if "samples_file" in identity else subject, problems.name)
+    merged = result_file(output, f"{name}-merged")
+    files = RunFiles.of(merged)
+    if merged.resolve() in {part.files.result.resolve() for part in parts}:
+        raise ResultFileError(f"{merged} is one of the parts; choose another --output")
     stored = read_identity(files)
-    if stored is not None and (found := config.run_differences(stored, identity)):
+    if stored is not None and (found := run_differences(stored, identity)):
         raise different_run(files, found)
-    page = arguments.checked_page(options.html, files.all(), output.stem)
+    page = checked_page(html, files.all(), merged.stem)
     cost = parts[0].result.cost
-    with RunStore.open(output, identity, fresh=True) as store:  # an earlier merge may be of other verdicts
+    with RunStore.open(merged, identity, fresh=True) as store:  # an earlier merge may be of other verdicts
         for part in parts:
             part.add_to(store)
+        judged = store.read_judged()
+        if "samples" in run:
+            judged = with_unjudgeable(judged, problems.problems, run["samples"])
         result = summarize(
-            problems, store.read_judged(), run["k"], run, sum(part.wanted for part in parts),
+            problems, judged, run["k"], run, sum(part.wanted for part in parts),
             metrics=[Metric.parse(name) for name in parts[0].result.metrics],
             prices=None if cost is None else Prices(cost.price_in, cost.price_out),
-            measured=judges.measured_sessions(store),
+            measured=measured_sessions(store),
         )  # fmt: skip
-        status = judges.deliver(result, problems, store, options, None, go_on=_GO_ON)
+        result = deliver(result, problems, store, listener, go_on=_GO_ON)
     if page is not None:
-        reporting.write_page_of_run(page, output)
-    return status
+        write_page(page, merged, listener)
+    return result
 
 
-def _load(paths: Sequence[str]) -> list[Result]:
+def _load(paths: Sequence[str], listener: Listener) -> list[Result]:
     """The results at `paths`. Those in a folder that are no shards are passed over, such as an earlier merged one."""
     named = {os.path.realpath(path) for path in paths}
-    results = reporting.load(paths)
+    loaded = load_results(paths)
+    for line in loaded.notes:
+        listener(Note(f"note: {line}"))
+    results = loaded.results
     others = [
         result for result in results
         if result.setting("shard") is None and os.path.realpath(result.path) not in named
     ]  # fmt: skip
     for other in others:
-        note(f"note: {quote_path(other.path)} is no part of a run; passed over")
+        listener(Note(f"note: {quote_path(other.path)} is no part of a run; passed over"))
     return [result for result in results if result not in others]
 
 
@@ -144,7 +159,7 @@ def _check_complete(parts: Sequence[_Part]) -> None:
         raise ResultFileError(f"of {count} parts, these are missing: {listed}; name the results of all")
 
 
-def _problems(parts: Sequence[_Part], prompts: str | None) -> ProblemSet:
+def _problems(parts: Sequence[_Part], prompts: str | None, listener: Listener) -> ProblemSet:
     """The problems of all shards, read again from where the first one had them, in the order of the whole set."""
     shard = parts[0].result.setting("shard")
     for part in parts:
@@ -159,7 +174,7 @@ def _problems(parts: Sequence[_Part], prompts: str | None) -> ProblemSet:
         raise ResultFileError(f"the problems of these results cannot be read ({error}); {advice}") from error
     if problems.hash != shard["hash"]:
         raise ResultFileError(f"the problems of {quote_path(where)} have changed since they were judged; {advice}")
-    return judges.as_judged(problems, parts[0].identity["verifier"])
+    return as_judged(problems, parts[0].identity["verifier"], listener)
 
 
 def _identity(parts: Sequence[_Part], problems: ProblemSet) -> JSONObject:
@@ -172,7 +187,7 @@ def _identity(parts: Sequence[_Part], problems: ProblemSet) -> JSONObject:
     merged = first.identity
     for part in parts[1:]:
         found = differences(_summary_settings(first), _summary_settings(part))
-        if found := [*found, *config.run_differences(merged, part.identity)]:
+        if found := [*found, *run_differences(merged, part.identity)]:
             this, that = quote_path(part.result.path), quote_path(first.result.path)
             raise ResultFileError(f"{this} does not belong to {that}: {summarized(found)}")
         merged = {**merged, "tools": {**merged["tools"], **part.identity["tools"]}}
@@ -200,11 +215,11 @@ def _summary_settings(part: _Part) -> dict[str, Any]:
     }
 
 
-def _run_settings(parts: Sequence[_Part], problems: ProblemSet) -> JSONObject:
+def _run_settings(parts: Sequence[_Part], problems: ProblemSet, listener: Listener) -> JSONObject:
     """The section ``run`` of the merged result."""
     run = {name: value for name, value in parts[0].result.run.items() if name != "shard"}
     if any(part.result.setting("model", "engine_version") != run["model"].get("engine_version") for part in parts):
-        note("note: the engine's version differs between the parts; the result names that of the first")
+        listener(Note("note: the engine's version differs between the parts; the result names that of the first"))
     run["problems"] = {**run["problems"], **problems.summary()}
     run["tools"] = {name: version for part in parts for name, version in part.result.run["tools"].items()}
     if "samples_file" in run:

@@ -1,0 +1,179 @@
+"""Shows the events of a run: a live view on a terminal, otherwise a line every ten seconds."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Iterator
+
+from rich import progress as bars
+from rich.console import Console, RenderableType
+from rich.live import Live
+from rich.progress_bar import ProgressBar
+from rich.table import Table
+from rich.text import Text
+
+from halo_forge.report.terminal import OUTCOME_STYLES, format_interval, format_percent, format_seconds, pluralise
+from halo_forge.result import Result
+from halo_forge.runs.events import Done, Event, Finished, Note, Progress, Waiting
+from halo_forge.types import Estimate
+
+_LINE_EVERY_S = 10.0
+_WORD, _GAP, _BAR = 10, 1, 30  # characters
+_BETWEEN = " · "
+_LONGEST_NAME = 30
+
+
+class Display:
+    """A `halo_forge.runs.events.Listener` that writes to a console. As a context manager, it ends its live view."""
+
+    def __init__(self, console: Console, show_result: Callable[[Result], None] = lambda result: None) -> None:
+        self._console = console
+        self._show_result = show_result
+        self._lock = threading.Lock()
+        self._live: Live | None = None
+        self._download: bars.Progress | None = None
+        self._last: Waiting | Progress | None = None  # until it is done
+        self._line_at = 0.0
+
+    def __enter__(self) -> Display:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._end_live_view()
+
+    def __call__(self, event: Event) -> None:
+        with self._lock:
+            match event:
+                case Note(text, alarming):
+                    self._console.print(Text(text, "bold red" if alarming else ""), soft_wrap=True)
+                case Waiting() | Progress():
+                    (self._draw if self._console.is_terminal else self._write_line)(event)
+                    self._last = event
+                case Done():
+                    if self._live is None and isinstance(self._last, Progress):
+                        self._console.print(Text(line_of(self._last)), soft_wrap=True)
+                    self._end_live_view()
+                case Finished(result):
+                    self._show_result(result)
+
+    def _write_line(self, event: Waiting | Progress) -> None:
+        now = time.monotonic()
+        if self._last is None:
+            self._line_at = now
+            if isinstance(event, Waiting) and event.total_bytes is not None:
+                self._console.print(Text(event.title), soft_wrap=True)
+        elif isinstance(event, Progress) and now - self._line_at >= _LINE_EVERY_S:
+            self._line_at = now
+            self._console.print(Text(line_of(event)), soft_wrap=True)
+
+    def _draw(self, event: Waiting | Progress) -> None:
+        view = render(event, self._console.width) if isinstance(event, Progress) else self._waiting(event)
+        if self._live is None:
+            # No thread of its own, and sys.stdout stays as it is: this may be somebody's training script.
+            self._live = Live(
+                console=self._console, auto_refresh=False, transient=True, redirect_stdout=False, redirect_stderr=False
+            )
+            self._live.start()
+        self._live.update(view, refresh=True)
+
+    def _waiting(self, event: Waiting) -> RenderableType:
+        if event.total_bytes is None:
+            return Text(f"{event.title} …")
+        if self._download is None:
+            title = bars.TextColumn("{task.description}", markup=False)
+            columns = (title, bars.BarColumn(_BAR), bars.DownloadColumn(), bars.TransferSpeedColumn())
+            self._download = bars.Progress(*columns, console=self._console)
+            self._download.add_task(event.title)
+        self._download.update(self._download.task_ids[0], completed=event.done_bytes, total=event.total_bytes)
+        return self._download.get_renderable()
+
+    def _end_live_view(self) -> None:
+        if self._live is not None:
+            self._live.stop()
+        self._live = self._download = self._last = None
+
+
+def render(progress: Progress, width: int) -> RenderableType:
+    """The live view for a terminal of `width` characters. Lines are broken only between their parts."""
+    view = Table.grid(padding=(0, _GAP, 0, 0))
+    view.add_column(no_wrap=True, min_width=_WORD)
+    view.add_column(no_wrap=True, overflow="ellipsis")
+    room = width - _WORD - _GAP
+    done = {"judged": progress.judged}
+    if progress.generated is not None:
+        done = {"generated": progress.generated, **done}
+    for word, number in done.items():
+        view.add_row(word, _bar(number, progress.total, room))
+    for word, parts in _facts(progress):
+        view.add_row(word, _wrapped(parts, room))
+    return view
+
+
+def _bar(number: int, total: int, room: int) -> RenderableType:
+    words = f"{number:>{len(str(total))}}/{total}"
+    bar = Table.grid(padding=(0, 1, 0, 0))
+    bar.add_row(ProgressBar(total, number, width=max(1, min(_BAR, room - len(words) - 1))), words)
+    return bar
+
+
+def _facts(progress: Progress) -> Iterator[tuple[str, list[Text]]]:
+    """The lines below the progress bars, each as a label and the parts of its text."""
+    standing = progress.standing
+    if progress.unscored:
+        yield "NOT JUDGED", [Text(f"{pluralise(progress.unscored, 'sample')}, in no rate", "bold red")]
+    if standing.pass_at_1.value is not None:
+        problems = pluralise(standing.pass_at_1.problems, "problem")
+        yield "pass@1", [Text(_rate(standing.pass_at_1)), Text(f"{problems} so far")]
+    if standing.outcomes:
+        yield "outcomes", [Text(f"{number} {name}", OUTCOME_STYLES[name]) for name, number in standing.outcomes]
+    if standing.slowest:
+        slowest = [f"{_shortened(name)} {format_seconds(seconds)}" for name, seconds in standing.slowest]
+        yield "slowest", [Text(f"{slowest[0]} a sample"), *map(Text, slowest[1:])]
+    if pace := _pace(progress):
+        yield "pace", list(map(Text, pace))
+
+
+def _wrapped(parts: list[Text], room: int) -> Text:
+    """Join the parts into lines of at most `room` characters, broken only between parts."""
+    lines = [parts[0]]
+    for part in parts[1:]:
+        longer = Text.assemble(lines[-1], _BETWEEN, part)
+        if longer.cell_len <= room:
+            lines[-1] = longer
+        else:
+            lines.append(part)
+    return Text("\n").join(lines)
+
+
+def _pace(progress: Progress) -> list[str]:
+    rate, remaining = progress.tokens_per_second, progress.seconds_left
+    parts = [] if rate is None else [f"{rate:.0f} tokens/s"]
+    if remaining is not None:
+        parts.append(f"about {format_seconds(remaining)} left")
+    if progress.is_busy:
+        parts.append("the machine is busy")
+    return parts
+
+
+def _rate(estimate: Estimate) -> str:
+    percent = format_percent(estimate)
+    return percent if estimate.low is None else f"{percent} ({format_interval(estimate)})"
+
+
+def line_of(progress: Progress) -> str:
+    """The progress as one line, for output that is not a terminal."""
+    done = f"judged {progress.judged}/{progress.total}"
+    if progress.generated is not None:
+        done = f"generated {progress.generated}/{progress.total}, {done}"
+    parts = [done]
+    estimate = progress.standing.pass_at_1
+    if estimate.value is not None:
+        parts.append(f"pass@1 {_rate(estimate)}")
+    if progress.unscored:
+        parts.append(f"{progress.unscored} NOT JUDGED")
+    return _BETWEEN.join(parts + _pace(progress))
+
+
+def _shortened(name: str) -> str:
+    return name if len(name) <= _LONGEST_NAME else f"{name[: _LONGEST_NAME - 1]}…"

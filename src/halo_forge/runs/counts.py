@@ -1,0 +1,168 @@
+"""Counts the samples of a run while they are generated and judged, and reports that as `Progress`."""
+
+from __future__ import annotations
+
+import contextlib
+import heapq
+import threading
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+
+from halo_forge.metrics import mean_pass_at_k
+from halo_forge.runs.events import Done, InterimResults, Listener, Progress
+from halo_forge.store import Scope
+from halo_forge.types import Outcome, Sample, SampleKey, Verdict
+
+_REPORT_EVERY_S = 0.2
+_FIRST_ESTIMATE_S = 3.0
+_FRESH_S = 1.0  # a `InterimResults` is reused for this long
+
+
+@dataclass(slots=True)
+class _Problem:
+    """Counts for one problem: samples with a verdict, samples that passed, timed samples and their total seconds."""
+
+    n: int = 0
+    passed: int = 0
+    timed: int = 0
+    seconds: float = 0.0
+
+
+@dataclass(slots=True)
+class Counts:
+    """A `halo_forge.runs.pipeline.Observer` that counts. Several threads may report to it at once.
+
+    Attributes:
+        total: samples that the run will have when it is complete.
+        to_generate: samples that this session has to generate.
+        scope: the samples of earlier sessions that count; ``None`` means all.
+        already_generated, already_judged: samples from earlier sessions; see `resumed`.
+        generated_now, judged_now: samples from this session.
+        tokens: tokens that this session generated.
+        is_busy: whether judging waits for other work on the machine.
+    """
+
+    total: int
+    to_generate: int
+    scope: Scope | None = None
+    already_generated: int = 0
+    already_judged: int = 0
+    generated_now: int = 0
+    judged_now: int = 0
+    tokens: int = 0
+    last_sample_at: float | None = None
+    is_busy: Callable[[], bool] = lambda: False
+    judged_at_last_sample: int = 0  # `judged_now` when the last sample was generated
+    started: float = field(default_factory=time.monotonic)
+    _outcomes: dict[Outcome, int] = field(default_factory=lambda: dict.fromkeys(Outcome, 0))
+    _problems: defaultdict[str, _Problem] = field(default_factory=lambda: defaultdict(_Problem))
+    _interim_results: tuple[float, InterimResults] | None = None
+    _lock: threading.Lock = field(default_factory=threading.Lock)
+
+    def resumed(self, key: SampleKey, outcome: Outcome, wall_s: float | None) -> None:
+        """Count a verdict of an earlier session if it is in `scope`. Call this only before the work begins."""
+        if self.scope is None or self.scope.has(key):
+            self.already_judged += 1
+            self._count(key[0], outcome, wall_s)
+
+    def generated(self, sample: Sample) -> None:
+        """See `Observer`."""
+        with self._lock:
+            self.generated_now += 1
+            self.tokens += sample.n_tokens or 0
+            self.last_sample_at = time.monotonic()
+            self.judged_at_last_sample = self.judged_now
+
+    def judged(self, sample: Sample, verdict: Verdict) -> None:
+        """See `Observer`."""
+        with self._lock:
+            self.judged_now += 1
+            self._count(verdict.problem_id, verdict.outcome, verdict.wall_s)
+
+    def _count(self, problem_id: str, outcome: Outcome, wall_s: float | None) -> None:
+        self._outcomes[outcome] += 1
+        problem = self._problems[problem_id]
+        if outcome is not Outcome.JUDGE_ERROR:
+            problem.n += 1
+            problem.passed += outcome is Outcome.ACCEPTED
+        if wall_s is not None:
+            problem.timed += 1
+            problem.seconds += wall_s
+
+    @property
+    def unscored(self) -> int:
+        """Samples that could not be judged."""
+        return self._outcomes[Outcome.JUDGE_ERROR]
+
+    @property
+    def tokens_per_second(self) -> float | None:
+        """Generation speed of this session up to its last sample; ``None`` if no tokens were counted."""
+        if not self.tokens or self.last_sample_at is None:
+            return None
+        return self.tokens / max(0.001, self.last_sample_at - self.started)
+
+    @property
+    def seconds_left(self) -> float | None:
+        """Estimated seconds until generation ends, or judging once all is generated; ``None`` if it is too early.
+
+        Judging runs at lower priority while a model generates, so its speed then does not predict its later speed.
+        """
+        began, done, remaining = self.started, self.generated_now, self.to_generate - self.generated_now
+        if remaining <= 0:
+            began = self.started if self.last_sample_at is None else self.last_sample_at
+            done = self.judged_now - self.judged_at_last_sample
+            remaining = self.total - self.already_judged - self.judged_now
+        elapsed = time.monotonic() - began
+        if elapsed < _FIRST_ESTIMATE_S or remaining <= 0 or done <= 0:
+            return None
+        return elapsed / done * remaining
+
+    def interim_results(self, *, fresh: bool = False) -> InterimResults:
+        """Interim results, at most a second old; computed anew if `fresh`."""
+        now = time.monotonic()
+        if not fresh and self._interim_results is not None and now - self._interim_results[0] <= _FRESH_S:
+            return self._interim_results[1]
+        with self._lock:  # held only briefly, because the judging threads wait for it
+            problems = [(name, one.n, one.passed, one.timed, one.seconds) for name, one in self._problems.items()]
+            outcomes = tuple((outcome, count) for outcome, count in self._outcomes.items() if count)
+        pass_at_1 = mean_pass_at_k([(n, passed) for _, n, passed, _, _ in problems if n], 1)
+        means = [(name, seconds / timed) for name, _, _, timed, seconds in problems if timed]
+        standing = InterimResults(pass_at_1, outcomes, tuple(heapq.nlargest(3, means, key=lambda mean: mean[1])))
+        self._interim_results = (now, standing)
+        return standing
+
+    def progress(self, *, fresh: bool = False) -> Progress:
+        """The counts as an event; see `interim_results` for `fresh`."""
+        return Progress(
+            total=self.total,
+            generated=self.already_generated + self.generated_now if self.to_generate else None,
+            judged=self.already_judged + self.judged_now,
+            unscored=self.unscored,
+            standing=self.interim_results(fresh=fresh),
+            tokens_per_second=self.tokens_per_second,
+            seconds_left=self.seconds_left,
+            is_busy=self.is_busy(),
+        )
+
+
+@contextlib.contextmanager
+def reporting(counts: Counts, listener: Listener) -> Iterator[None]:
+    """Tell `listener` of the progress until the context ends."""
+    over = threading.Event()
+
+    def report() -> None:
+        while not over.wait(_REPORT_EVERY_S):
+            listener(counts.progress())
+
+    listener(counts.progress())
+    thread = threading.Thread(target=report, daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        over.set()
+        thread.join()
+        listener(counts.progress(fresh=True))
+        listener(Done())

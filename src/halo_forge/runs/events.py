@@ -1,0 +1,89 @@
+"""What a run tells its caller while it works. Events are plain data, so they can come from another process."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from halo_forge.result import Result
+from halo_forge.types import Estimate, Outcome
+
+
+@dataclass(frozen=True, slots=True)
+class Note:
+    """One line for the user. It is `alarming` if overlooking it could do harm."""
+
+    text: str
+    alarming: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Waiting:
+    """Something slow is under way, until `Done`. A download repeats the event with its bytes so far."""
+
+    title: str
+    done_bytes: int = 0
+    total_bytes: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class InterimResults:
+    """Interim results of a run, including the samples of earlier sessions.
+
+    Attributes:
+        pass_at_1: over the problems that have a verdict.
+        outcomes: the outcomes that occurred, with their counts, always in the same order.
+        slowest: the slowest problems with their mean seconds of judging a sample, the slowest first.
+    """
+
+    pass_at_1: Estimate
+    outcomes: tuple[tuple[Outcome, int], ...]
+    slowest: tuple[tuple[str, float], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """How far the run is. It comes several times a second, until `Done`.
+
+    Attributes:
+        total: samples that the run will have when it is complete.
+        generated: ``None`` if this session generates nothing.
+        is_busy: whether judging waits for other work on the machine.
+    """
+
+    total: int
+    generated: int | None
+    judged: int
+    unscored: int
+    standing: InterimResults
+    tokens_per_second: float | None
+    seconds_left: float | None
+    is_busy: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Done:
+    """What the last `Waiting` or `Progress` was about has ended."""
+
+
+@dataclass(frozen=True, slots=True)
+class Finished:
+    """The result is written to ``result.path``. Notes on what it lacks, on reports and on trackers may follow."""
+
+    result: Result
+
+
+Event = Note | Waiting | Progress | Done | Finished
+Listener = Callable[[Event], None]
+"""Receives the events of a run. It is called from several threads."""
+
+
+@contextmanager
+def waiting(listener: Listener, title: str, total_bytes: int | None = None) -> Iterator[None]:
+    """Tell `listener` that something slow is under way until the context ends."""
+    listener(Waiting(title, 0, total_bytes))
+    try:
+        yield
+    finally:
+        listener(Done())

@@ -1,0 +1,73 @@
+"""`execute`: a run from top to bottom, whether its samples come from a model or from a file.
+
+It opens a sandbox, which makes this process adopt orphans for good. Callers whose process is not theirs to change use
+`halo_forge.runs.child`.
+"""
+
+from __future__ import annotations
+
+import threading
+
+from halo_forge.errors import Cancelled
+from halo_forge.result import Result
+from halo_forge.results.summary import summarize
+from halo_forge.runs.counts import Counts
+from halo_forge.runs.events import Listener, Note
+from halo_forge.runs.fields import parse_metrics
+from halo_forge.runs.from_file import FromFile
+from halo_forge.runs.from_model import FromModel
+from halo_forge.runs.inputs import choose_problems
+from halo_forge.runs.judging import judge_all, measure_hardware, measured_sessions, open_judging
+from halo_forge.runs.outputs import Outputs, refuse_inputs
+from halo_forge.runs.publish import GO_ON, deliver, publish
+from halo_forge.runs.spec import RunSpec
+from halo_forge.store import RunStore, Scope
+
+
+def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Result:
+    """Run `spec`, or resume it, and write its result. The quickest checks come first.
+
+    If generating fails on the way, or samples cannot be judged, the result counts them as missing or unscored.
+
+    Raises:
+        UserError: the run cannot begin, or its files cannot be written.
+        Cancelled: `cancel` was set. Finished work is kept.
+    """
+    refuse_inputs(spec.output, spec.inputs)
+    chosen = choose_problems(spec)
+    source = (FromModel if spec.samples_file is None else FromFile)(spec, chosen, listener, cancel)
+    with open_judging(chosen.problems, spec, listener, cancel, spec.harness) as judging, source.open():
+        outputs = Outputs.checked(spec, source.output)
+        settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
+        counts = Counts(total=source.total, to_generate=0, scope=source.scope)
+        with source.open_store(settings, judging, counts.resumed) as store:
+            is_whole = _is_whole_run(store, source.scope, listener)
+            measuring = measure_hardware(store, enabled=spec.hardware_metrics and counts.already_judged < counts.total)
+            try:
+                with measuring, source.work(store, judging, counts) as work:
+                    failure = judge_all(judging, store, counts, work, listener, cancel)
+            except Cancelled:
+                judged, waiting = len(store.judged_keys), len(store.waiting_keys)
+                listener(Note(f"stopped: {judged} samples judged and {waiting} waiting are kept; {GO_ON}"))
+                raise
+            result = summarize(
+                judging.problems,
+                source.counted(source.scope.of(store.read_judged(), timed=is_whole)),
+                spec.ks,
+                {**judging.settings(settings, spec.ks), "model": source.description(store)},
+                source.wanted,
+                metrics=parse_metrics(spec.metrics),
+                prices=spec.prices,
+                measured=measured_sessions(store) if is_whole else (),
+            )
+            result = deliver(result, judging.problems, store, listener, failure=failure)
+            publish(result, outputs, source.result_lines(store), spec.track, listener, cancel)
+            return result
+
+
+def _is_whole_run(store: RunStore, scope: Scope, listener: Listener) -> bool:
+    """Whether all samples of the stored run were asked for. If not, tell the user about the others."""
+    if others := sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, store.waiting_keys)):
+        kept = f"{others} more of this run are kept, and count when they are asked for again"
+        listener(Note(f"note: these numbers are of the samples asked for; {kept}"))
+    return not others

@@ -1,0 +1,197 @@
+"""What the fields of a spec are made of: ranges, and parsers for values that an option gives as text.
+
+Every mistake becomes a `UserError` that names the option. pydantic passes it on, because it is no `ValueError`.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shlex
+from collections.abc import Callable, Iterable, Mapping
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Annotated, Any, NamedTuple, Self
+
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    ModelWrapValidatorHandler,
+    ValidationError,
+    ValidationInfo,
+    model_validator,
+)
+
+from halo_forge.errors import UserError, did_you_mean, pip_install, quote
+from halo_forge.optional_metrics import Metric
+from halo_forge.tracking.base import TRACKERS
+
+SCRIPTED = "scripted:"
+_MAX_SHARDS = 100_000
+
+
+def option(name: str) -> str:
+    """The option of a field: ``--top-p`` for ``top_p``."""
+    return f"--{name.replace('_', '-')}"
+
+
+class Settings(BaseModel):
+    """Settings that are checked when they are made, and never change."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
+
+    @model_validator(mode="wrap")
+    @classmethod
+    def _as_user_error(cls, given: Any, validate: ModelWrapValidatorHandler[Self]) -> Self:
+        if not isinstance(given, dict):
+            return validate(given)
+        for name in given:
+            if name not in cls.model_fields:
+                raise UserError(f"there is no setting {quote(str(name))}{did_you_mean(str(name), cls.model_fields)}")
+        try:
+            settings = validate(given)
+        except ValidationError as error:
+            first = error.errors()[0]
+            name, why = str(first["loc"][0]), first["msg"].replace("Input should be", "give")
+            if first["type"] == "missing":
+                raise UserError(f"{option(name)} is missing") from None
+            raise UserError(f"{option(name)} {given[name]!r:.60}: {why}") from None
+        for name, value in given.items():
+            if isinstance(value, bool) and type(getattr(settings, name)) in (int, float):  # pydantic takes it for 1
+                raise UserError(f"{option(name)} {value}: give a number")
+        return settings
+
+    def given(self) -> dict[str, Any]:
+        """The settings that do not have their default."""
+        fields = type(self).model_fields
+        return {name: value for name, value in self if value != fields[name].default}
+
+
+def allowed(is_allowed: Callable[[Any], bool], advice: str) -> AfterValidator:
+    """The range of a field. Any other value but ``None`` is refused with `advice`."""
+
+    def check(value: Any, info: ValidationInfo) -> Any:
+        if value is not None and not is_allowed(value):
+            shown = f"{value:g}" if isinstance(value, float) else value
+            raise UserError(f"{option(str(info.field_name))} {shown} is out of range; {advice}")
+        return value
+
+    return AfterValidator(check)
+
+
+def between(low: float, high: float, unit: str = "") -> AfterValidator:
+    """The range from `low` to `high`, both included."""
+    return allowed(lambda value: low <= value <= high, f"give {low} to {high} {unit}".rstrip())
+
+
+def at_least(low: int) -> AfterValidator:
+    """The range from `low` upwards."""
+    return allowed(lambda value: value >= low, f"give {low} or more")
+
+
+def parsed_by(parse: Callable[[Any], object]) -> BeforeValidator:
+    """Convert a field's value with `parse`, unless it is ``None``."""
+    return BeforeValidator(lambda value: None if value is None else parse(value))
+
+
+def typed_path(value: object) -> object:
+    """A path as text, with ``~`` expanded. It stays text because a slash at its end means a folder."""
+    if isinstance(value, os.PathLike):
+        value = os.fspath(value)
+    if not isinstance(value, str):
+        return value
+    prefix = SCRIPTED if value.startswith(SCRIPTED) else ""
+    return prefix + os.path.expanduser(value.removeprefix(prefix))
+
+
+PathName = Annotated[str | Path, BeforeValidator(typed_path)]
+
+
+def several(value: object) -> Any:
+    """The values of a repeatable option, where a single text stands for itself."""
+    return (value,) if isinstance(value, str) else tuple(value) if isinstance(value, Iterable) else value
+
+
+def _parts(value: object) -> list[str]:
+    """The parts of ``"1,5"``, ``[1, 5]`` or ``1``, as texts."""
+    is_list = isinstance(value, Iterable) and not isinstance(value, str)
+    return [str(part) for part in several(value)] if is_list else str(value).split(",")
+
+
+def ks_as_given(value: object) -> tuple[int, ...]:
+    """The numbers in ``"1,5,10"`` or in a list, in their order and without repeats."""
+    try:
+        ks = tuple(dict.fromkeys(int(part) for part in _parts(value)))
+        least = min(ks)
+    except ValueError:
+        raise UserError(f"--k {value!r} is not a list of numbers; write for example --k 1,5,10") from None
+    if least < 1:
+        raise UserError(f"--k {least}: k counts tries, so it starts at 1")
+    return ks
+
+
+def parse_metrics(value: object) -> tuple[Metric, ...]:
+    """The metrics in ``"pass^4,g-pass@8_0.5"`` or in a list; none for ``None``."""
+    try:
+        return () if value is None else tuple(dict.fromkeys(map(Metric.parse, _parts(value))))
+    except ValueError as fault:
+        raise UserError(f"--metrics: {fault}; write for example --metrics pass^4,g-pass@8_0.5") from None
+
+
+def parse_flags(value: object) -> Any:
+    """Compiler flags, split as a shell would if they are one text."""
+    try:
+        return tuple(shlex.split(value)) if isinstance(value, str) else several(value)
+    except ValueError as error:
+        raise UserError(f"--compile-flags {value!r}: {str(error).lower()}; quote it for the shell as a whole") from None
+
+
+def parse_engine_options(value: object) -> dict[str, str]:
+    """Engine options, given as a mapping or as texts ``KEY=VALUE``. The engine checks whether it knows the keys."""
+    if isinstance(value, Mapping):
+        return {key: text if isinstance(text, str) else _as_json(text) for key, text in value.items()}
+    options: dict[str, str] = {}
+    for text in several(value) if isinstance(value, Iterable) else (value,):
+        key, equals, setting = str(text).partition("=")
+        if not (key and equals):
+            raise UserError(f"--engine-option {text!r}: give KEY=VALUE")
+        if key in options:
+            raise UserError(f"--engine-option {key} is given twice; give it once")
+        options[key] = setting
+    return options
+
+
+def _as_json(value: object) -> str:
+    return json.dumps(value, default=str)
+
+
+def check_trackers(names: object) -> tuple[str, ...]:
+    """The requested trackers without duplicates. This checks that they are installed, but does not import them."""
+    requested = tuple(dict.fromkeys(_parts(names)))
+    for name in requested:
+        if name not in TRACKERS:
+            raise UserError(f"--track {name}: there is no such tracker; write one of {', '.join(TRACKERS)}")
+    if missing := [name for name in requested if find_spec(name) is None]:
+        install = pip_install(f"halo-forge[{','.join(missing)}]")
+        raise UserError(f"--track {missing[0]}: not installed; run: {install}, or leave it out")
+    return requested
+
+
+class Shard(NamedTuple):
+    """One of several parts of the problems, numbered from 1."""
+
+    number: int
+    parts: int
+
+    @classmethod
+    def parse(cls, text: object) -> Shard:
+        """The shard in ``"3/10"``."""
+        number, _, parts = str(text).partition("/")
+        if not (number.isdecimal() and parts.isdecimal() and 1 <= int(number) <= int(parts) <= _MAX_SHARDS):
+            raise UserError(f"--shard {text!r}: give for example 3/10, the third of ten parts")
+        return cls(int(number), int(parts))
+
+    def __str__(self) -> str:
+        return f"{self.number}/{self.parts}"

@@ -1,0 +1,104 @@
+"""The samples of a run that are in a file or folder already. The methods are those of `FromModel`."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from pathlib import Path
+
+from halo_forge.errors import SampleFileError, UserError
+from halo_forge.problems.files import stem
+from halo_forge.problems.samples import raw_samples, read_samples
+from halo_forge.runs.counts import Counts
+from halo_forge.runs.events import Listener, Note
+from halo_forge.runs.identity import stored_settings
+from halo_forge.runs.inputs import ChosenProblems
+from halo_forge.runs.judging import Judging, Work
+from halo_forge.runs.outputs import result_file, to_human_eval
+from halo_forge.runs.resume import open_run
+from halo_forge.runs.sample_file import CountedSamples, changed_sample
+from halo_forge.runs.spec import RunSpec
+from halo_forge.store import GeneratedSample, JudgedSample, RunFiles, RunStore, Scope, Times
+from halo_forge.store.identity import read_identity
+from halo_forge.store.resume import OnVerdict
+from halo_forge.types import JSONObject
+
+
+class FromFile:
+    """A file or folder of samples, counted."""
+
+    def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
+        """Count the samples, which checks every line of them."""
+        self._spec, self._problems, self._listener = spec, chosen.problems, listener
+        typed = str(spec.samples_file)
+        self._path = typed.rstrip("/") or typed  # a folder may be typed with a slash at its end
+        self.output = result_file(spec.output, chosen.run_name(stem(self._path)))
+        self._files = RunFiles.of(self.output)
+        self._stored = None if spec.fresh else read_identity(self._files)
+        self._counted = self._counted_before() or CountedSamples.count(self._path, self._problems)
+        if Path(self._path).resolve() in {path.resolve() for path in self._files.all()}:
+            raise UserError(f"{self._path} is among the files of the result {self.output}; give another --output")
+        self.scope = Scope({problem.id for problem in self._problems.problems})
+        self.wanted = self.total = self._counted.total
+
+    def _counted_before(self) -> CountedSamples | None:
+        """The count that the resumed run has stored; ``None`` if it has none, or the samples or problems changed."""
+        match self._stored:
+            case {"samples_file": {"sha256": str(sha256), "samples": int(total), "problems": self._problems.hash}} | {
+                "samples_file": {"sha256": str(sha256), "samples": int(total)},
+                "problems": {"hash": self._problems.hash},
+            }:
+                return CountedSamples.counted_before(self._path, sha256, total)
+        return None
+
+    def open(self) -> contextlib.AbstractContextManager[None]:
+        """There is nothing to load."""
+        return contextlib.nullcontext()
+
+    def settings(self) -> JSONObject:
+        """The part of the run's identity that says which texts it has."""
+        described = {"name": Path(self._path).name, "sha256": self._counted.sha256, "samples": self.total}
+        return {"model": None, "samples_file": described}
+
+    def open_store(self, settings: JSONObject, judging: Judging, on_verdict: OnVerdict) -> RunStore:
+        """Begin the run on disk, or resume it. Samples may have been added to the file since, but not changed."""
+        wanted = stored_settings(settings, judging.problems)
+        wanted["samples_file"] = {**settings["samples_file"], "problems": self._problems.hash}  # they decide the count
+        others: tuple[str, ...] = ()
+        match self._stored:
+            case {"samples_file": {"sha256": str(sha256)}} if sha256 != self._counted.sha256:
+                if changed := changed_sample(self._path, self._problems, self._files.samples):
+                    others = (f"samples_file: sample {changed[1]} of '{changed[0]}' is another one",)
+        return open_run(self.output, wanted, self._spec, judging.problems, on_verdict, self._listener, others)
+
+    @contextlib.contextmanager
+    def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[Work]:
+        """Yield the samples that have no verdict yet, and check afterwards that the file is still the same."""
+        store.ensure_writable()
+        yield Work(self._not_judged(store, counts.total - counts.already_judged), None)
+        if self._counted.has_grown():
+            judged = f"judged are the {self.total} samples that it had at first"
+            self._listener(Note(f"note: {self._path} grew meanwhile; {judged}"))
+
+    def _not_judged(self, store: RunStore, remaining: int) -> Iterator[GeneratedSample]:
+        try:
+            for sample in islice(read_samples(self._path, self._problems, store.judged_keys), remaining):
+                yield GeneratedSample(sample, Times())
+        except SampleFileError as error:  # the file had no error when it was counted
+            raise self._counted.changed() from error
+
+    def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
+        """The samples that the result counts: the stored ones."""
+        return judged
+
+    def description(self, store: RunStore) -> JSONObject:
+        """What the result says about the model, of which only the file is known."""
+        return {"name": Path(self._path).name}
+
+    def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
+        """The lines of ``--results-jsonl``: the samples in the order of their file, each with its outcome."""
+        verdicts = {judged.sample.key: to_human_eval(judged.verdict) for judged in store.read_judged()}
+        for found in islice(raw_samples(self._path, self._problems), self.total):
+            yield {**found.record, **verdicts[found.sample.key]}

@@ -1,0 +1,132 @@
+"""The samples of a run that a model generates. `FromFile` has the same methods; `execute` calls them in this order."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Iterable, Iterator
+from dataclasses import asdict, replace
+from functools import partial
+from pathlib import Path
+
+from halo_forge.errors import UserError
+from halo_forge.models.base import Sampler, omitted_settings, runs_on_this_cpu
+from halo_forge.models.prompting import longest_answer, longest_prompt
+from halo_forge.models.registry import EngineRequest, find_model, open_sampler
+from halo_forge.runs import identity
+from halo_forge.runs.counts import Counts
+from halo_forge.runs.events import Listener, Note
+from halo_forge.runs.inputs import ChosenProblems, load_few_shot, pulled
+from halo_forge.runs.judging import Judging, Work
+from halo_forge.runs.outputs import result_file, to_human_eval
+from halo_forge.runs.pipeline import generate_missing, with_unjudgeable
+from halo_forge.runs.resume import open_run
+from halo_forge.runs.spec import RunSpec
+from halo_forge.store import JudgedSample, RunStore, Scope
+from halo_forge.store.resume import OnVerdict
+from halo_forge.types import JSONObject, SamplingOverrides
+
+
+class FromModel:
+    """A model, with the problems that it has to answer.
+
+    Attributes:
+        scope: the stored samples that the result covers.
+        wanted: how many samples that are.
+        total: those of them that are worth generating, because their problems can be judged.
+        output: the result file. Like the sampler, it is known once the model is open.
+    """
+
+    output: Path
+    _sampler: Sampler
+
+    def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
+        """Check what can be checked without loading the model."""
+        self._spec, self._chosen, self._listener, self._cancel = spec, chosen, listener, cancel
+        self._source = find_model(str(spec.model), spec.engine)
+        if spec.model_name is not None:
+            self._source = replace(self._source, name=spec.model_name)
+        self._check_own_settings()
+        self._sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.problems, listener))
+        problems = chosen.problems.problems
+        self._asked = Scope({problem.id for problem in problems if problem.fault is None}, spec.samples_each)
+        self.scope = Scope({problem.id for problem in problems}, spec.samples_each)
+        self.wanted = spec.samples_each * len(problems)
+        self.total = spec.samples_each * len(self._asked.problems)
+
+    def _check_own_settings(self) -> None:
+        """Say if some problems override the run's sampling settings."""
+        problems = self._chosen.problems.problems
+        own = [problem for problem in problems if problem.sampling != SamplingOverrides()]
+        warm = next((problem for problem in own if problem.sampling.temperature), None)
+        if self._spec.greedy and warm is not None:
+            raise UserError(
+                f"--greedy is temperature 0, and problem '{warm.id}' has a temperature of "
+                f"{warm.sampling.temperature:g} of its own; leave --greedy out, or take it out of the file"
+            )
+        if own:
+            self._listener(Note(f"note: {len(own)} of {len(problems)} problems have their own sampling settings"))
+
+    @contextlib.contextmanager
+    def open(self) -> Iterator[None]:
+        """Load the model, and free it when the context ends."""
+        spec, source, problems = self._spec, self._source, self._chosen.problems.problems
+        if source.built_in is not None:
+            source = replace(source, path=pulled(source.built_in, self._listener, self._cancel))
+        prompt, answer = (longest(problems, self._sampling) for longest in (longest_prompt, longest_answer))
+        request = EngineRequest(
+            source, self._sampling, prompt, answer, spec.concurrency, spec.engine_option, spec.chosen_sampling()
+        )
+        with contextlib.closing(open_sampler(request)) as self._sampler:
+            info = self._sampler.info
+            why = f"{source.engine} could not" if info.engine == source.otherwise else source.why or "asked for"
+            self._listener(Note(f"engine {info.engine} ({info.engine_version}): {why}"))
+            self.output = result_file(spec.output, self._chosen.run_name(info.name))
+            yield
+
+    def settings(self) -> JSONObject:
+        """The part of the run's identity that decides its texts."""
+        info = {key: value for key, value in asdict(self._sampler.info).items() if key != "source"}
+        return {"model": info, "sampling": self._sampling.identity(), "samples": self._spec.samples_each}
+
+    def open_store(self, settings: JSONObject, judging: Judging, on_verdict: OnVerdict) -> RunStore:
+        """Begin the run on disk, or resume it."""
+        wanted = identity.stored_settings(settings, judging.problems)
+        return open_run(self.output, wanted, self._spec, judging.problems, on_verdict, self._listener)
+
+    @contextlib.contextmanager
+    def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[Work]:
+        """Yield the stored texts that wait for a verdict, and a function that generates the missing ones."""
+        waiting = self._asked.count(store.waiting_keys)
+        counts.already_generated = self._asked.count(store.judged_keys) + waiting
+        counts.to_generate = self.total - counts.already_generated
+        if counts.to_generate or waiting:
+            store.ensure_writable()
+        generate = None
+        if counts.to_generate:
+            if counts.already_generated:
+                self._listener(Note(f"going on: {counts.already_generated} of {self.total} samples are there"))
+            identity.add_engine_version(store, self._sampler.info.engine_version, self._listener)
+            problems = [problem for problem in judging.problems.problems if problem.id in self._asked.problems]
+            generate = partial(generate_missing, self._sampler, problems, self._spec.samples_each, store, self._cancel)
+            if runs_on_this_cpu(self._sampler):
+                generate = partial(judging.sandbox.with_low_priority_programs, generate)
+        try:
+            yield Work((one for one in store.waiting() if self._asked.has(one.sample.key)), generate)
+        finally:  # also if the run ends early
+            identity.add_omitted_settings(store, omitted_settings(self._sampler))
+
+    def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
+        """The samples that the result counts, given the stored ones."""
+        return with_unjudgeable(judged, self._chosen.problems.problems, self._spec.samples_each)
+
+    def description(self, store: RunStore) -> JSONObject:
+        """The model as the result describes it, with what all sessions of the run found out."""
+        stored = store.identity["model"]
+        return asdict(self._sampler.info) | {key: stored[key] for key in identity.GROWING if key in stored}
+
+    def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
+        """The lines of ``--results-jsonl``."""
+        for one in self.scope.of(store.read_judged()):
+            sample = one.sample
+            yield {"task_id": sample.problem_id, sample.form.value: sample.text, **to_human_eval(one.verdict)}

@@ -1,0 +1,105 @@
+"""What makes a run the same run. `halo_forge.runs.resume` decides by it whether the run on disk can go on.
+
+A run stores everything that can change a generated text (model, engine, sampling, each problem) or a verdict (verifier,
+limits, flags, sandbox, tool versions). It stays the same run when samples or problems are added, or when the file of
+samples gets longer. The engine's version may change too: the run then lists all versions, because its numbers depend
+on all of them. Limitation: a verdict can depend on more than the compiler's version, such as on an installed library.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import asdict
+from typing import Any
+
+from halo_forge.problems.base import ProblemSet
+from halo_forge.runs.events import Listener, Note
+from halo_forge.store import RunStore
+from halo_forge.store.identity import differences
+from halo_forge.types import JSONObject, Limits, Problem
+
+FORMAT = 2  # runs without a format number have one hash for all problems, and the planned number of samples
+_VERSION = re.compile(r"(\S+ )?v?\d\S*")
+_THEN = ", then "
+OMITTED = "omitted_settings"
+GROWING = ("engine_version", OMITTED)  # what a run's sessions add to the description of its model
+_SHOWN_PACKAGES = 3
+_JUDGING = ("verifier", "limits", "compile_flags", "sandbox")
+
+
+def stored_settings(settings: JSONObject, problems: ProblemSet) -> JSONObject:
+    """The settings that a run stores, made from the `settings` that its result shows."""
+    rest = {name: value for name, value in settings.items() if name not in ("samples", "problems", "shard")}
+    return {"format": FORMAT, **rest, "problems": {"name": problems.name, **problem_hashes(problems)}}
+
+
+def problem_hashes(problems: ProblemSet) -> dict[str, dict[str, str]]:
+    """Two hashes for each problem id: of everything that decides its verdicts, and of what the model gets from it."""
+    prompts = {
+        problem.id: Problem(
+            problem.id, problem.prompt, problem.language, prompt_is_code=problem.prompt_is_code, stop=problem.stop,
+            sampling=problem.sampling,
+        ).hash
+        for problem in problems.problems
+    }  # fmt: skip
+    return {"hashes": {problem.id: problem.hash for problem in problems.problems}, "prompts": prompts}
+
+
+def run_differences(first: JSONObject, other: JSONObject) -> list[str]:
+    """How two stored runs differ in what decides texts and verdicts, apart from their problems."""
+    return [*differences(generation_settings(first), generation_settings(other)), *judging_differences(first, other)]
+
+
+def add_engine_version(store: RunStore, version: str, listener: Listener) -> None:
+    """Add `version` to the engine versions that the run lists, if it is new. Each of them generated some samples."""
+    model = store.identity["model"]
+    known = str(model["engine_version"])
+    if version not in known.split(_THEN):
+        versions = f"{known}{_THEN}{version}"
+        listener(Note(f"note: the engine's version has changed, and the result names both: {versions}"))
+        store.update_identity({**store.identity, "model": {**model, "engine_version": versions}})
+
+
+def add_omitted_settings(store: RunStore, omitted: Iterable[str]) -> None:
+    """Record the sampling settings that a server refused, if they are new."""
+    model = store.identity["model"]
+    known = model.get(OMITTED, [])
+    if new := [setting for setting in omitted if setting not in known]:
+        store.update_identity({**store.identity, "model": {**model, OMITTED: [*known, *new]}})
+
+
+def generation_settings(settings: JSONObject) -> JSONObject:
+    """The settings that decide the generated texts, without those that only describe them."""
+    model = settings.get("model")
+    if isinstance(model, dict):
+        keys = ("engine", "sha256", "config_sha256") if model.get("sha256") else ("engine", "name")
+        # What must not change within a run: ``cpu float32`` for ``4.57, torch 2.8, cpu float32``.
+        parts = str(model.get("engine_version")).split(_THEN)[0].split(", ")
+        runs_as = [part for part in parts if not _VERSION.fullmatch(part)]
+        model = {**{key: model.get(key) for key in keys}, "runs as": runs_as}
+    sampling = dict(as_object(settings.get("sampling")))
+    if isinstance(shots := sampling.get("few_shot"), dict):
+        sampling["few_shot"] = {name: value for name, value in shots.items() if name != "name"}
+    return {"model": model, "sampling": sampling, "protocol": settings.get("protocol")}
+
+
+def judging_differences(stored: JSONObject, requested: JSONObject) -> list[str]:
+    """The differences in the settings that decide verdicts, which include the packages of Python's environment.
+
+    Only tools that both have are compared: a tool that one side lacks has judged none of its programs.
+    """
+    before: JSONObject = {name: stored.get(name) for name in _JUDGING}
+    after: JSONObject = {name: requested[name] for name in _JUDGING}
+    before["limits"] = {**asdict(Limits()), **as_object(stored.get("limits"))}  # a limit not stored had its default
+    tools = as_object(stored.get("tools"))
+    before["tools"] = {name: version for name, version in tools.items() if name in requested["tools"]}
+    after["tools"] = {name: requested["tools"][name] for name in before["tools"]}
+    packages = differences(as_object(stored.get("packages")), as_object(requested.get("packages")))
+    if len(packages) > _SHOWN_PACKAGES:
+        packages = [f"{len(packages)} packages of Python, such as {packages[0]}"]
+    return [*differences(before, after), *packages]
+
+
+def as_object(value: Any) -> Mapping[str, Any]:
+    return value if isinstance(value, dict) else {}

@@ -1,0 +1,122 @@
+"""Loads what a spec names: its problems, its few-shot examples, and the weights of a model that is built in."""
+
+from __future__ import annotations
+
+import threading
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+from halo_forge.errors import ModelError, ProblemFileError, UserError
+from halo_forge.models.base import FewShot
+from halo_forge.models.built_in import BuiltInModel, cached, fetch
+from halo_forge.models.registry import ModelSource
+from halo_forge.problems import ProblemSet, load_problems
+from halo_forge.problems.files import Source, open_file, read_text
+from halo_forge.runs.events import Listener, Note, Waiting, waiting
+from halo_forge.runs.fields import Shard
+from halo_forge.runs.outputs import safe_name
+from halo_forge.runs.spec import RunSpec
+from halo_forge.types import JSONObject
+
+_REPORT_EVERY_S = 0.1  # while a model is downloaded
+
+
+@dataclass(frozen=True, slots=True)
+class ChosenProblems:
+    """The problems of a run.
+
+    Attributes:
+        shard: which part of the chosen problems they are, if not all.
+        shard_settings: what a result records so that ``benchmark merge`` can join it with those of the other shards.
+    """
+
+    problems: ProblemSet
+    shard: Shard | None
+    shard_settings: JSONObject
+
+    def run_name(self, subject: str) -> str:
+        """The default name of the result's file."""
+        part = [] if self.shard is None else [f"{self.shard.number}-of-{self.shard.parts}"]
+        return safe_name(subject, self.problems.name, *part)
+
+
+def choose_problems(spec: RunSpec) -> ChosenProblems:
+    """The problems that `spec` selects of its set."""
+    problems = load_problems(str(spec.prompts), spec.limit)
+    if spec.only is not None:
+        problems = problems.only(_ids(str(spec.only)))
+    chosen = ChosenProblems(problems, None, {})
+    if spec.shard is not None:
+        shard = Shard.parse(spec.shard)
+        settings = {"number": shard.number, "count": shard.parts, "prompts": spec.prompts, "hash": problems.hash}
+        chosen = ChosenProblems(problems.shard(*shard), shard, {"shard": settings})
+    if spec.harness is not None:
+        spec.harness.check(chosen.problems.problems)
+    return chosen
+
+
+def _ids(only: str) -> list[str]:
+    source = Source(f"--only {only}", ProblemFileError)
+    with open_file(only, source, wanted="a file with an id a line") as stream:
+        lines = read_text(stream, source).removeprefix("\ufeff").splitlines()
+    return [line for line in lines if line.strip()]  # not stripped: an id may begin with a space
+
+
+def pulled(model: BuiltInModel, listener: Listener, cancel: threading.Event) -> Path:
+    """The file with a built-in model's weights, downloaded unless it is cached."""
+    if (path := cached(model)) is not None:
+        return path
+    title, reported_at = f"fetching {model.name} ({model.size_bytes / 1e6:.0f} MB)", time.monotonic()
+
+    def report(done: int, total: int) -> None:
+        nonlocal reported_at
+        if time.monotonic() - reported_at >= _REPORT_EVERY_S:
+            reported_at = time.monotonic()
+            listener(Waiting(title, done, total))
+
+    with waiting(listener, title, model.size_bytes):
+        return fetch(model, report, cancel)
+
+
+def load_few_shot(spec: RunSpec, problems: ProblemSet, listener: Listener) -> FewShot | None:
+    """The few-shot examples for `problems`; ``None`` for none. Problems without a solution are no examples."""
+    if spec.few_shot is None or spec.n_few_shot is None:
+        return None
+    file, count = str(spec.few_shot), spec.n_few_shot
+    found = load_problems(file)
+    for line in found.notes:
+        listener(Note(f"note: --few-shot {file}: {line}"))
+    pool = tuple(problem for problem in found.problems if problem.solution is not None)
+    if not pool:
+        raise UserError(f"--few-shot {file}: no problem in it has a solution; add the key 'solution'")
+    if len(pool) < count:
+        raise UserError(f"--n-few-shot {count} is more than the {len(pool)} problems of {file} that have a solution")
+    asked, shown = ({problem.language for problem in some} for some in (problems.problems, pool))
+    if asked.isdisjoint(shown):
+        raise UserError(
+            f"--few-shot {file} is {', '.join(sorted(shown))}, and the problems are {', '.join(sorted(asked))}; "
+            "take other examples, or add the key 'language' to them"
+        )
+    few_shot = FewShot(found.name, count, pool)
+    for problem in problems.problems:
+        if (got := len(few_shot.shots_for(problem))) < count:
+            raise UserError(
+                f"--n-few-shot {count}: problem '{problem.id}' is in {file} itself and would get {got} others; "
+                "add examples, or lower it"
+            )
+    return few_shot if count else None
+
+
+def trainable(source: ModelSource, listener: Listener, cancel: threading.Event) -> Path:
+    """The directory of a model's weights, fetched or unpacked if needed."""
+    from halo_forge.models.dequantize import dequantized
+    from halo_forge.models.hub import fetch
+
+    if source.address is not None or source.engine == "scripted":
+        raise ModelError(f"{source.name} has no weights here that could be trained; name a directory or a hub's model")
+    if source.hub_id is not None:
+        return fetch(source.hub_id)
+    path = pulled(source.built_in, listener, cancel) if source.built_in is not None else source.path
+    assert path is not None
+    return path if path.is_dir() else dequantized(path)

@@ -1,0 +1,183 @@
+"""The files that a run writes. They are checked first: they can be written, and replace nothing else."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+
+from halo_forge.errors import UserError, quote_path
+from halo_forge.problems.files import stem
+from halo_forge.runs.fields import SCRIPTED
+from halo_forge.runs.spec import RunSpec
+from halo_forge.store import RunFiles
+from halo_forge.store.files import atomic_write, store_errors
+from halo_forge.types import JSONObject, Outcome, Verdict
+
+_LONGEST_REASON = 200  # characters, in a line of --results-jsonl
+_START = 512  # bytes that are enough to recognise an HTML page
+
+
+@dataclass(frozen=True, slots=True)
+class Outputs:
+    """The files that the user asked for beside the result; ``None`` for one that is not wanted."""
+
+    sample_results: Path | None
+    page: Path | None
+
+    @classmethod
+    def checked(cls, spec: RunSpec, result: Path) -> Outputs:
+        """Those of the run whose result is `result`."""
+        samples = result if spec.samples_file is None else Path(spec.samples_file)
+        sample_results = sample_results_file(samples, result) if spec.results_jsonl else None
+        html = None if spec.html is None else str(spec.html)
+        return cls(sample_results, checked_page(html, [samples, *RunFiles.of(result).all()], result.stem))
+
+
+def safe_name(*parts: str) -> str:
+    """A file name: the parts joined by dashes, with unusual characters replaced."""
+    kept = "".join(c if c.isalnum() or c in "._-" else "-" for c in "-".join(parts))
+    return kept.strip("-.") or "run"
+
+
+def checked_page(html: str | None, taken: Iterable[Path], name: str = "report") -> Path | None:
+    """The path for the HTML report, checked before the work begins; ``None`` if no report was requested.
+
+    Args:
+        taken: files that the report must not overwrite.
+        name: the report's file name without ``.html``, if `html` is a directory.
+    """
+    if html is None:
+        return None
+    page = file_or_in_folder(html, f"{name}.html")
+    if not page.name or page.is_dir():
+        raise UserError(f"--html {quote_path(html)}: a directory; name a file, such as report.html")
+    if page.exists() and not page.is_file():
+        raise UserError(f"--html {quote_path(html)}: not a regular file; name one, such as report.html")
+    if page.resolve() in {path.resolve() for path in taken}:
+        raise UserError(f"--html {quote_path(html)}: a file of the results themselves; name another one")
+    if not _is_page(page):
+        raise UserError(f"--html {quote_path(html)}: there is a file that is no HTML page; name another one")
+    _check_writable(page.parent, f"--html {quote_path(html)}")
+    return page
+
+
+def _is_page(file: Path) -> bool:
+    """Whether writing to `file` would replace nothing but an earlier HTML page."""
+    try:
+        with file.open("rb") as content:
+            start = content.read(_START).lstrip().lower()
+    except (FileNotFoundError, NotADirectoryError):
+        return True
+    except OSError:
+        return False
+    return not start or start.startswith((b"<!doctype html", b"<html"))
+
+
+def checked_folder(figures: str | None) -> Path | None:
+    """The folder for figures, checked before the work begins; ``None`` if none were requested."""
+    if figures is None:
+        return None
+    folder = Path(figures)
+    if folder.exists() and not folder.is_dir():
+        raise UserError(f"--figures {quote_path(figures)}: not a folder; name one, and it is made where there is none")
+    _check_writable(folder, f"--figures {quote_path(figures)}")
+    from halo_forge.report.figures import check_installed
+
+    check_installed()
+    return folder
+
+
+def write_file(path: Path, content: bytes) -> None:
+    """Write a file atomically. Missing folders are created."""
+    with store_errors(path):
+        path.parent.mkdir(parents=True, exist_ok=True)
+    atomic_write(path, [content])
+
+
+def _check_writable(folder: Path, what: str) -> None:
+    existing = next(parent for parent in (folder, *folder.absolute().parents) if parent.exists())
+    if not existing.is_dir():
+        raise UserError(f"{what}: {existing} is a file, not a folder; choose another place")
+    if not os.access(existing, os.W_OK):
+        raise UserError(f"{what}: {existing} cannot be written to; choose another place")
+
+
+def sample_results_file(path: Path, result: Path) -> Path:
+    """The file for ``--results-jsonl``, checked before the work begins.
+
+    It is ``NAME_results.jsonl`` for ``NAME.jsonl``, ``NAME.json``, ``NAME.jsonl.gz`` or a folder ``NAME``.
+    """
+    file = path.with_name(f"{stem(path.name)}_results.jsonl")
+    if file.resolve() in {other.resolve() for other in RunFiles.of(result).all()}:
+        raise UserError(f"{file} is among the files of the result {result}; give another --output")
+    if not _is_sample_results(file):
+        raise UserError(f"{file} is there, and --results-jsonl did not write it; rename it, or leave out the option")
+    if file.is_dir() or (file.parent.exists() and not os.access(file.parent, os.W_OK)):
+        raise UserError(f"cannot write {file}; make its folder writable, or leave out --results-jsonl")
+    return file
+
+
+def _is_sample_results(file: Path) -> bool:
+    """Whether writing to `file` would replace nothing but an earlier file of this kind."""
+    if not file.is_file():
+        return True
+    try:
+        with file.open("rb") as lines:
+            line = lines.readline()
+        return not line or {"result", "passed"} <= json.loads(line).keys()
+    except (OSError, ValueError, AttributeError):
+        return False
+
+
+def to_human_eval(verdict: Verdict) -> JSONObject:
+    """The two keys to add to a line of samples: ``result`` as text, and ``passed``.
+
+    ``passed`` is ``null`` if the sample could not be judged, because neither true nor false would be correct.
+    """
+    reason = next(iter(verdict.detail.splitlines()), "")[:_LONGEST_REASON]
+    match verdict.outcome:
+        case Outcome.ACCEPTED:
+            result = "passed"
+        case Outcome.TIME_LIMIT:
+            result = "timed out"
+        case Outcome.JUDGE_ERROR:
+            result = f"not judged: {reason}"
+        case outcome:
+            result = f"failed: {outcome.value}: {reason}".removesuffix(": ")
+    return {"result": result, "passed": None if verdict.outcome is Outcome.JUDGE_ERROR else verdict.passed}
+
+
+def file_or_in_folder(typed: str, name: str) -> Path:
+    """The file to write: `typed`, or `name` in it if it is a directory or ends with a slash."""
+    return Path(typed, name) if typed.endswith("/") or os.path.isdir(typed) else Path(typed)
+
+
+def result_file(typed: str | Path | None, name: str) -> Path:
+    """The result file for ``--output``. A missing ``.json`` is added; in a directory the file is called `name`.
+
+    With ``-`` the JSON goes to standard output, and the files to the default path.
+    """
+    if typed is None or typed == "-":
+        return Path("results", f"{name}.json")
+    path = Path(typed)
+    is_device = path.exists() and not path.is_file() and not path.is_dir()  # such as /dev/null, which is refused later
+    named = path if path.suffix or not path.name or is_device else path.with_name(f"{path.name}.json")
+    if path.name and named.with_suffix(".run.json").exists():
+        return named  # resume this run, even if a directory of the same name exists by now
+    found = file_or_in_folder(str(typed), f"{name}.json")
+    return named if found == path else found
+
+
+def refuse_inputs(output: str | Path | None, inputs: Iterable[str | None]) -> None:
+    """Check that the files of a result would not overwrite a file that the command reads."""
+    if output is None or output == "-":
+        return
+    written = {os.path.realpath(path) for path in RunFiles.of(result_file(output, "result")).all()}
+    for name in inputs:
+        if name is not None and os.path.realpath(read := name.removeprefix(SCRIPTED)) in written:
+            raise UserError(
+                f"--output {quote_path(str(output))} would replace {quote_path(read)}; choose another --output"
+            )

@@ -1,0 +1,136 @@
+"""What happens to a result: it is written and announced, then logged to trackers and turned into a report.
+
+A failure of a tracker (``--track``) does not affect the result.
+"""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
+
+from halo_forge.errors import ResultFileError, StoreError
+from halo_forge.problems import ProblemSet
+from halo_forge.problems.jsonl import to_stored
+from halo_forge.result import Result
+from halo_forge.runs.events import Finished, Listener, Note, waiting
+from halo_forge.runs.outputs import Outputs, write_file
+from halo_forge.store import RunFiles, RunStore
+from halo_forge.store.files import atomic_write
+from halo_forge.tracking.base import Record
+from halo_forge.tracking.logged import LoggedRecords
+from halo_forge.tracking.post import post
+from halo_forge.types import JSONObject, Outcome
+
+GO_ON = "run the same command, without --fresh, to go on"
+_AGAIN = "the result is kept; run the same command again to log it"
+_REASONS = 3  # shown at most
+
+
+def deliver(
+    result: Result,
+    problems: ProblemSet,
+    store: RunStore,
+    listener: Listener,
+    *,
+    failure: str | None = None,
+    go_on: str = GO_ON,
+) -> Result:
+    """Write the result file, announce the result and say what it lacks. Returns it as it would be read from its file.
+
+    Args:
+        failure: why generating ended early, if it did.
+        go_on: what the user can do about samples that are missing or not judged.
+    """
+    written, path = result.model_dump(mode="json"), store.files.result
+    store.write_problems(to_stored(problem) for problem in problems.problems)
+    store.write_result(written)
+    if not result.unscored and not result.missing:
+        store.finish()
+    result = result.model_copy(update={"run": written["run"], "path": str(path), "name": path.stem})
+    listener(Finished(result))
+    if failure is not None:
+        listener(Note(f"generating stopped early: {failure}; {go_on}"))
+    if result.unscored:
+        verdicts = (judged.verdict for judged in store.read_judged())
+        errors = (verdict.detail for verdict in verdicts if verdict.outcome is Outcome.JUDGE_ERROR)
+        for reason, count in Counter(detail.partition("\n")[0] for detail in errors).most_common(_REASONS):
+            listener(Note(f"not judged, {count}: {reason}"))
+        advice = f"fix the cause, or ask halo-forge doctor; {go_on}"
+        listener(Note(f"{result.unscored} samples could not be judged; {advice}"))
+    return result
+
+
+def publish(
+    result: Result,
+    outputs: Outputs,
+    lines: Iterable[JSONObject],
+    trackers: Sequence[str],
+    listener: Listener,
+    cancel: threading.Event,
+) -> None:
+    """Write the `lines` of ``--results-jsonl``, log to the trackers and write the report, as far as each is wanted."""
+    path = Path(result.path)
+    if outputs.sample_results is not None:
+        atomic_write(outputs.sample_results, (json.dumps(line).encode() + b"\n" for line in lines))
+        listener(Note(f"results of each sample: {outputs.sample_results}"))
+    if trackers and (result.missing or result.unscored):
+        listener(Note(f"not logged to {', '.join(trackers)}: only a complete result is"))
+    elif trackers:
+        from halo_forge.tracking.record import record_of
+
+        track(trackers, RunFiles.of(path), lambda run_id: [record_of(result, run_id, path)], listener, cancel)
+    if outputs.page is not None:
+        write_page(outputs.page, path, listener)
+
+
+def write_page(page: Path, result: Path, listener: Listener) -> None:
+    """Write the HTML report of a finished run from its files."""
+    from halo_forge.comparison import side_by_side  # these take a tenth of the time of all imports
+    from halo_forge.report.html import to_html
+    from halo_forge.results import evidence_of, load_results
+
+    try:
+        comparison = side_by_side(load_results([str(result)]).results)
+    except ResultFileError as error:
+        listener(Note(f"no report: {error}"))
+        return
+    write_file(page, to_html(comparison, [evidence_of(row.result) for row in comparison.rows]))
+    listener(Note(f"report   {page}"))
+
+
+def track(
+    trackers: Sequence[str],
+    files: RunFiles,
+    records_of: Callable[[str], list[Record]],
+    listener: Listener,
+    cancel: threading.Event,
+) -> None:
+    """Log the records of a run, which `records_of` makes from its id, once to each tracker."""
+    if not trackers:
+        return
+    try:
+        logged = LoggedRecords.read(files.trackers)
+        records = records_of(logged.run_id)
+        for tracker in trackers:
+            listener(Note(f"{tracker}: {_log(tracker, records, logged, listener, cancel)}"))
+    except StoreError as error:
+        listener(Note(f"not logged: {error}; {_AGAIN}"))
+
+
+def _log(
+    tracker: str, records: Sequence[Record], logged: LoggedRecords, listener: Listener, cancel: threading.Event
+) -> str:
+    """Log the records that the tracker does not have yet, and say how that went. A failure ends it."""
+    missing = [record for record in records if not logged.has(tracker, record)]
+    if not missing:
+        return f"has this result already, as run {logged.run_id}"
+    for record in missing:
+        with waiting(listener, f"logging to {tracker}"):
+            reason = post(tracker, record, cancel)
+        if reason is not None:
+            return f"not logged: {reason}; {_AGAIN}"
+        logged.add(tracker, record)
+    return f"logged as run {logged.run_id}"

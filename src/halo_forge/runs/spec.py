@@ -1,0 +1,216 @@
+"""`RunSpec`: everything that a user can say about a run, checked.
+
+A field has the name of its option, and its range stands beside it. The command line, the keywords of `halo_forge.run`
+and the keys of a suite's file are all these fields. A field that has the name of one of `SamplingSettings` reaches the
+engines, the run's identity and the result by that alone.
+
+Nothing is opened here, so whether a file or a model exists is found out by `halo_forge.runs.execute`.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import fields, replace
+from typing import Annotated, Any, Self
+
+from pydantic import model_validator
+
+from halo_forge.errors import UserError
+from halo_forge.judge.client import default_workers
+from halo_forge.models.base import SamplingSettings
+from halo_forge.protocols import find_protocol
+from halo_forge.protocols.base import HarnessProtocol
+from halo_forge.runs.fields import (
+    PathName,
+    Settings,
+    Shard,
+    allowed,
+    at_least,
+    between,
+    check_trackers,
+    ks_as_given,
+    option,
+    parse_engine_options,
+    parse_flags,
+    parse_metrics,
+    parsed_by,
+    several,
+)
+from halo_forge.types import Limits, Prices, PromptStyle
+
+DEFAULT_SAMPLES = 20
+DEFAULT_KS = (1, 5, 10)
+_PRICE = allowed(lambda price: 0 <= price < math.inf, "give US dollars for a million tokens, 0 or more")
+_NOT_PLAIN = ("protocol", "few_shot")  # the spec has their names, `SamplingSettings` the things themselves
+
+
+class JudgingSettings(Settings):
+    """What decides verdicts, and where they are reached. ``None`` stands for the default."""
+
+    verifier: str = "auto"
+    time_limit: Annotated[float | None, between(0.1, 3600, "seconds of CPU time")] = None
+    memory_limit: Annotated[int | None, between(16, 1_048_576, "MB")] = None
+    compile_flags: Annotated[Sequence[str] | None, parsed_by(parse_flags)] = None
+    python: PathName | None = None
+    workers: Annotated[int | None, at_least(1)] = None
+    cluster: str | None = None
+    unsafe: bool = False
+
+    @property
+    def worker_count(self) -> int:
+        """How many samples this machine judges at once."""
+        return default_workers() if self.workers is None else self.workers
+
+    def limits(self, default: Limits) -> Limits:
+        """The `default` limits, overridden by the user's."""
+        given: dict[str, Any] = {"cpu_s": self.time_limit, "memory_mb": self.memory_limit}
+        return replace(default, **{name: value for name, value in given.items() if value is not None})
+
+
+class ScoreSettings(JudgingSettings):
+    """The settings of every run: also which problems count, and what is reported where."""
+
+    protocol: Annotated[str | None, parsed_by(lambda name: find_protocol(str(name)).name)] = None
+    limit: int | None = None
+    shard: Annotated[str | None, parsed_by(lambda text: str(Shard.parse(text)))] = None
+    k: Annotated[Sequence[int] | None, parsed_by(lambda ks: tuple(sorted(ks_as_given(ks))))] = None
+    metrics: Annotated[Sequence[str], parsed_by(lambda names: tuple(one.name for one in parse_metrics(names)))] = ()
+    price_in: Annotated[float | None, _PRICE] = None
+    price_out: Annotated[float | None, _PRICE] = None
+    hardware_metrics: bool = True
+    output: PathName | None = None
+    results_jsonl: bool = False
+    html: PathName | None = None
+    track: Annotated[Sequence[str], parsed_by(check_trackers)] = ()
+    fresh: bool = False
+
+    @model_validator(mode="after")
+    def _both_prices(self) -> Self:
+        if (self.price_in is None) != (self.price_out is None):
+            missing = "--price-in" if self.price_in is None else "--price-out"
+            raise UserError(f"{missing} is missing; give both prices (0 is one), in US dollars for a million tokens")
+        return self
+
+    @property
+    def harness(self) -> HarnessProtocol | None:
+        """The protocol that `protocol` names."""
+        return None if self.protocol is None else find_protocol(self.protocol)
+
+    @property
+    def ks(self) -> tuple[int, ...]:
+        """The k for which pass@k is reported."""
+        return DEFAULT_KS if self.k is None else tuple(self.k)
+
+    @property
+    def prices(self) -> Prices | None:
+        """The prices of tokens, if they were given."""
+        return None if self.price_in is None or self.price_out is None else Prices(self.price_in, self.price_out)
+
+
+class RunSettings(ScoreSettings):
+    """The settings of a run that samples from a model."""
+
+    samples: Annotated[int | None, between(1, 1_000_000)] = None
+    greedy: bool = False
+    temperature: Annotated[float | None, allowed(lambda value: 0 <= value <= 10, "give 0 (greedy) to 10")] = None
+    top_p: Annotated[float | None, allowed(lambda value: 0 < value <= 1, "give a number above 0, up to 1")] = None
+    max_tokens: Annotated[int | None, at_least(1)] = None
+    think_budget: Annotated[int | None, at_least(1)] = None
+    seed: int | None = None
+    system_prompt: str | None = None
+    prompt_style: PromptStyle = PromptStyle.AUTO
+    stop: Annotated[Sequence[str], parsed_by(several)] = ()
+    few_shot: PathName | None = None
+    n_few_shot: Annotated[int | None, at_least(0)] = None
+    only: PathName | None = None
+    engine: str = "auto"
+    engine_option: Annotated[Mapping[str, str], parsed_by(parse_engine_options)] = {}
+    concurrency: Annotated[int | None, between(1, 1024)] = None
+    model_name: str | None = None
+    rejudge: bool = False
+
+    @model_validator(mode="after")
+    def _consistent(self) -> Self:
+        if self.greedy and self.samples not in (None, 1):
+            raise UserError("--greedy gives every problem the same single sample; leave --samples out")
+        if self.greedy and self.temperature not in (None, 0.0):
+            raise UserError(f"--greedy is temperature 0; leave out --greedy or --temperature {self.temperature:g}")
+        if "" in self.stop:
+            raise UserError("--stop must not be empty")
+        if self.few_shot is None and self.n_few_shot:
+            raise UserError(
+                f"--n-few-shot {self.n_few_shot} needs the examples; add --few-shot FILE, problems with a 'solution'"
+            )
+        if self.few_shot is not None and self.n_few_shot is None:
+            raise UserError(f"--few-shot {self.few_shot} needs the number of examples a problem; add --n-few-shot N")
+        if self.few_shot is not None and self.protocol is not None:
+            raise UserError(f"--protocol {self.protocol} has its own prompt, without examples; leave --few-shot out")
+        return self
+
+    @property
+    def samples_each(self) -> int:
+        """How many samples each problem gets."""
+        if self.samples is not None:
+            return self.samples
+        return 1 if self.greedy else DEFAULT_SAMPLES if self.harness is None else self.harness.samples
+
+    def _given_sampling(self) -> dict[str, Any]:
+        names = {field.name for field in fields(SamplingSettings)}.difference(_NOT_PLAIN)
+        given = {name: value for name, value in self.given().items() if name in names}
+        return given | ({"temperature": 0.0} if self.greedy else {})
+
+    def sampling_settings(self) -> SamplingSettings:
+        """The settings that the user chose, then the protocol's, then the defaults. Examples are not loaded yet."""
+        harness = self.harness
+        names = () if harness is None else ("temperature", "top_p", "max_tokens", "system_prompt", "prompt_style")
+        of_harness = {name: getattr(harness, name) for name in names}
+        return SamplingSettings(**of_harness | self._given_sampling(), protocol=harness)
+
+    def chosen_sampling(self) -> dict[str, str]:
+        """The sampling settings that the user chose, each with the option that did it."""
+        chosen = {name: option(name) for name in self._given_sampling()}
+        return chosen | ({"temperature": "--greedy"} if self.greedy else {})
+
+
+class RunSpec(RunSettings):
+    """A run: problems, and either a model to sample from or a file of samples.
+
+    Raises:
+        UserError: a setting is unknown or out of range, or contradicts another.
+    """
+
+    prompts: PathName
+    model: PathName | None = None
+    samples_file: PathName | None = None
+
+    @model_validator(mode="after")
+    def _one_source(self) -> Self:
+        if self.samples_file is None:
+            self._check_samples_each()
+            return self
+        for name in self.given():
+            if name not in (*ScoreSettings.model_fields, "prompts", "samples_file"):
+                raise UserError(f"{option(name)} is for sampling from a model, and these samples exist; leave it out")
+        return self
+
+    def _check_samples_each(self) -> None:
+        if self.model is None:
+            raise UserError("--model is missing")
+        count = self.samples_each
+        needs = [(f"pass@{k}", k, "--k") for k in self.k or ()]
+        needs += [(metric.name, metric.k, "--metrics") for metric in parse_metrics(self.metrics)]
+        for name, k, by in needs:
+            if k > count:
+                raise UserError(f"{name} needs {k} samples a problem and --samples is {count}; raise it or lower {by}")
+        if self.protocol and count > 1 and self.temperature is None and self.sampling_settings().temperature == 0:
+            raise UserError(
+                f"--protocol {self.protocol} is greedy, so all samples of a problem are the same; leave --samples "
+                "out, or add --temperature"
+            )
+
+    @property
+    def inputs(self) -> list[str]:
+        """The files that the run may read."""
+        named = (self.prompts, self.only, self.few_shot, self.model, self.samples_file)
+        return [name for name in named if isinstance(name, str)]

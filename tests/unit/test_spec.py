@@ -1,0 +1,70 @@
+"""What a spec accepts, and what is derived from it."""
+
+from __future__ import annotations
+
+import pickle
+from dataclasses import fields
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from halo_forge.cli.verbs.benchmark import RunOptions, ScoreOptions
+from halo_forge.errors import UserError
+from halo_forge.models.base import SamplingSettings
+from halo_forge.runs.spec import RunSettings, RunSpec, ScoreSettings
+
+
+def spec(**settings: Any) -> RunSpec:
+    return RunSpec(**{"model": "m", "prompts": "demo"} | settings)
+
+
+@pytest.mark.parametrize(("options", "settings"), [(RunOptions, RunSettings), (ScoreOptions, ScoreSettings)])
+def test_every_option_is_a_setting_and_every_setting_an_option(options: Any, settings: type[ScoreSettings]) -> None:
+    names = {field.name for field in fields(options)} - {"model", "samples_file", "prompts", "as_json"}
+    assert names == set(settings.model_fields)
+
+
+def test_values_may_be_written_as_options_or_as_python_has_them() -> None:
+    typed = spec(k="5,1", metrics="pass^2,same@2", compile_flags="-O1 -w", engine_option=["a=1"], stop=["ab"], html="x")
+    native = spec(
+        k=[1, 5],
+        metrics=["pass^2", "same@2"],
+        compile_flags=["-O1", "-w"],
+        engine_option={"a": 1},
+        stop="ab",
+        html=Path("x"),
+    )
+    assert typed == native == RunSpec(**native.given()) == pickle.loads(pickle.dumps(native))
+    assert spec(output="~/x/").output == f"{Path.home()}/x/"
+
+
+def test_the_user_comes_before_the_protocol_and_that_before_the_defaults() -> None:
+    assert spec().sampling_settings() == SamplingSettings()
+    given = spec(protocol="evalplus", top_p=0.5, seed=0)
+    found = given.sampling_settings()
+    assert (found.top_p, found.temperature, found.max_tokens, given.samples_each) == (0.5, 0.0, 768, 1)
+    assert given.chosen_sampling() == {"top_p": "--top-p", "seed": "--seed"}
+    assert spec(greedy=True).chosen_sampling() == {"temperature": "--greedy"}
+
+
+@pytest.mark.parametrize(
+    ("settings", "complaint"),
+    [
+        ({"smaples": 3}, "there is no setting 'smaples' (did you mean 'samples'?)"),
+        ({"samples": "many"}, "--samples 'many': give a valid integer"),
+        ({"samples": 2.5}, "--samples 2.5: give a valid integer"),
+        ({"samples": True}, "--samples True: give a number"),
+        ({"temperature": float("nan")}, "--temperature nan is out of range"),
+        ({"k": []}, "--k [] is not a list of numbers"),
+        ({"k": 5, "samples": 2}, "pass@5 needs 5 samples"),
+        ({"shard": (1, 2)}, "--shard (1, 2): give for example 3/10"),
+        ({"price_in": 1}, "--price-out is missing"),
+        ({"model": None}, "--model is missing"),
+        ({"model": None, "samples_file": "s.jsonl", "seed": 1}, "--seed is for sampling from a model"),
+    ],
+)
+def test_a_mistake_is_one_line_that_names_the_option(settings: dict[str, Any], complaint: str) -> None:
+    with pytest.raises(UserError) as caught:
+        spec(**settings)
+    assert str(caught.value).startswith(complaint)
