@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from halo_forge.problems import load_problems
-from halo_forge.problems.base import escape_invalid_characters
+from halo_forge.problems.characters import escape_invalid_characters
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample, SampleForm
 from halo_forge.verifiers.verdict import judge
 from judging import Judges, missing_tools
@@ -97,12 +97,12 @@ def test_one_problem_that_can_not_be_judged_does_not_keep_the_others_from_it(jud
         "input": Outcome.JUDGE_ERROR,
     }  # fmt: skip
     assert "p.jsonl:3: the tests hold a NUL character" in found["outside"].detail
-    (warning,) = loaded.warnings
+    (warning,) = map(str, loaded.caveats)
     assert warning.startswith("2 problems are not judged, and in no rate: ")
     assert "p.jsonl:3: the tests hold" in warning
     assert "p.jsonl:4: an input or an expected output holds" in warning
-    assert loaded.limited(2).warnings == ()
-    assert loaded.only(["good", "input"]).warnings[0].startswith("1 problem is not judged, and in no rate: ")
+    assert loaded.limited(2).caveats == ()
+    assert loaded.only(["good", "input"]).caveats[0].what.startswith("1 problem is not judged, and in no rate: ")
 
 
 @pytest.mark.parametrize(

@@ -271,8 +271,8 @@ class TestLiveCodeBench:
         cut = {**LCB, "question_id": "cut", "private_test_cases": "eJw="}
         loaded = load_problems(write(tmp_path / "p.jsonl", function, empty, cut))
         assert [problem.fault is None for problem in loaded.problems] == [True, False, False]
-        assert "p.jsonl:2: a test of a function is not JSON" in loaded.warnings[0]
-        assert "p.jsonl:3: 'private_test_cases' is neither JSON nor" in loaded.warnings[0]
+        assert "p.jsonl:2: a test of a function is not JSON" in loaded.caveats[0].what
+        assert "p.jsonl:3: 'private_test_cases' is neither JSON nor" in loaded.caveats[0].what
 
 
 BAD: list[tuple[dict[str, Any], str]] = [

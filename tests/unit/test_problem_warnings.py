@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 from typing import Any
 
@@ -10,33 +9,31 @@ import pytest
 
 from halo_forge.problems import load_problems
 from halo_forge.problems.jsonl import ProblemRecord
+from halo_forge.types import Caveat
+from problem_files import write
 
 SUM = {"prompt": "Print the sum.", "language": "c"}
-UNTESTED = "no tests, and every answer that compiles passes."
+UNTESTED = "no tests: every answer that compiles passes"
 
 
 def warnings(folder: Path, *records: dict[str, Any]) -> tuple[str, ...]:
-    path = folder / "p.jsonl"
-    path.write_text("".join(json.dumps(record) + "\n" for record in records), encoding="utf-8")
-    return load_problems(str(path)).warnings
+    return tuple(map(str, load_problems(write(folder / "p.jsonl", *records)).caveats))
 
 
 def test_a_misspelt_output_leaves_problems_without_tests(tmp_path: Path) -> None:
     records = [{**SUM, "expected_ouput": "3"}, {**SUM, "expected_ouput": "4"}, {**SUM, "expected_output": "5"}]
-    assert warnings(tmp_path, *records) == (
-        "2 problems have the key 'expected_ouput', which is not read; 'expected_output' was probably meant. "
-        f"So they have {UNTESTED}",
-    )
-    assert warnings(tmp_path, *records[1:]) == (
-        "1 problem has the key 'expected_ouput', which is not read; 'expected_output' was probably meant. "
-        f"So it has {UNTESTED}",
-    )
+    loaded = load_problems(write(tmp_path / "p.jsonl", *records))
+    what = f"the key 'expected_ouput', which is not read, and {UNTESTED}"
+    advice = "'expected_output' was probably meant"
+    assert loaded.caveats == (Caveat("unread_key", f"2 problems have {what}", advice, 2),)
+    assert loaded.limited(1).caveats == (Caveat("unread_key", f"1 problem has {what}", advice, 1),)
+    assert loaded.only(["line-3"]).caveats == ()
 
 
-def test_some_of_them_may_have_other_tests(tmp_path: Path) -> None:
-    (found,) = warnings(tmp_path, {**SUM, "test": "int main() {}"}, {**SUM, "test": "t", "expected_output": "5"})
-    assert found.startswith("2 problems have the key 'test', which is not read; 'tests' was probably meant.")
-    assert found.endswith(f"So one of them has {UNTESTED}")
+@pytest.mark.parametrize("key", ["hidden_tests", "privateTestCases", "test_code", "more_asserts", "input_data", "args"])
+def test_tests_or_input_that_are_not_read_are_named_beside_those_that_are(tmp_path: Path, key: str) -> None:
+    (found,) = warnings(tmp_path, {**SUM, "expected_output": "5", key: "x"})
+    assert found.startswith(f"1 problem has the key {key!r}, which is not read; if it ")
 
 
 def misspellings() -> list[tuple[str, str]]:
@@ -54,7 +51,8 @@ def misspellings() -> list[tuple[str, str]]:
 @pytest.mark.parametrize(("spelling", "key"), misspellings())
 def test_every_key_is_known_by_a_near_spelling(tmp_path: Path, spelling: str, key: str) -> None:
     (found,) = warnings(tmp_path, {"prompt": "p", spelling: "x"})
-    assert f"{spelling!r}, which is not read; {key!r} was probably meant." in found
+    assert f"{spelling!r}, which is not read" in found
+    assert found.endswith(f"; {key!r} was probably meant.")
 
 
 @pytest.mark.parametrize(
@@ -63,8 +61,7 @@ def test_every_key_is_known_by_a_near_spelling(tmp_path: Path, spelling: str, ke
 )
 def test_names_that_other_tools_have_for_tests(tmp_path: Path, key: str, meant: str) -> None:
     (found,) = warnings(tmp_path, {**SUM, key: "5"})
-    assert f"the key {key!r}, which is not read; {meant!r} was probably meant. So it has {UNTESTED}" in found
-    assert warnings(tmp_path, {**SUM, key: "5", "cases": [{"expected_output": "5"}]}) == ()
+    assert f"the key {key!r}, which is not read, and {UNTESTED}; {meant!r} was probably meant." in found
 
 
 def test_a_language_by_another_name(tmp_path: Path) -> None:
@@ -75,7 +72,8 @@ def test_a_language_by_another_name(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "record",
     [
-        {**SUM, "expected_output": "5", "expected_outputs": "6"},  # the right one is there too
+        {**SUM, "expected_output": "5", "output": "what a model wrote"},
+        {**SUM, "num_tests": 3, "test_type": "io", "is_test": "no", "input_format": "two numbers", "contest": "ICPC"},
         {**SUM, "expected_ouput": None},
         {**SUM, "source": "a book", "year": 1999, "url": "x", "hint": "y"},
         {"task_id": 5, "text": "Do it.", "test_list": ["assert f(1) == 1"], "seen": 1},

@@ -16,7 +16,7 @@ from halo_forge.problems.samples import fingerprint, raw_samples, read_samples
 from halo_forge.types import Language, Problem, SampleForm
 
 SOLUTION, COMPLETION = SampleForm.SOLUTION, SampleForm.COMPLETION
-PROBLEMS = ProblemSet("set", "test", tuple(Problem(f"HumanEval/{i}", "p", Language.PYTHON) for i in range(3)))
+PROBLEMS = ProblemSet("set", "test", tuple(Problem(f"HumanEval/{i}", "def f():", Language.PYTHON) for i in range(3)))
 ODD = ProblemSet(
     "odd", "test", tuple(Problem(name, "p", Language.PYTHON) for name in ("a/1", "a_1", "b/7", "c/7", "D/8", "E_09_x"))
 )

@@ -13,7 +13,7 @@ from halo_forge.problems import ProblemSet
 from halo_forge.problems.samples import count_samples, read_samples
 from halo_forge.types import FinishReason, Language, Problem, Sample, SampleForm
 
-PROBLEMS = ProblemSet("set", "test", tuple(Problem(f"T/{i}", "p", Language.PYTHON) for i in range(3)))
+PROBLEMS = ProblemSet("set", "test", tuple(Problem(f"T/{i}", "def f():", Language.PYTHON) for i in range(3)))
 
 
 def write(path: Path, *records: dict[str, Any]) -> str:
@@ -138,7 +138,7 @@ BAD_RECORDS: list[tuple[dict[str, Any], str]] = [
     ({"task_id": "T/0", "text": "x", "form": "essay"}, "'form' must be one of: solution, completion"),
     ({"task_id": "T/0", "text": "x", "form": []}, "'form' must be one of: solution, completion"),
     ({"task_id": "T/0", "text": "x", "index": -1}, "'index' must be a whole number, 0 or more"),
-    ({"task_id": "T/0", "text": "x", "index": "0"}, "'index' must be a whole number, 0 or more"),
+    ({"task_id": "T/0", "text": "x", "index": "first"}, "'index' must be a whole number, 0 or more"),
     ({"task_id": "T/1", "text": "x", "index": 3}, "sample 3 of 'T/1' came before; remove one of them or its 'index'"),
     ({"task_id": "T/1", "text": "x"}, "only some samples of 'T/1' have an 'index'; give it to all or to none"),
     ({"task_id": "T/2", "text": "x", "index": 1}, "only some samples of 'T/2' have an 'index'; give it to all or"),

@@ -90,15 +90,13 @@ def test_a_key_that_only_some_rows_have_is_missing_in_the_others(tmp_path: Path)
 @pytest.mark.parametrize(
     ("name", "content", "message"),
     [
-        ("t.csv", b"prompt,expected_output\na,1,2\n", r"row 2: 3 cells, and the first row names 2; put quotes"),
-        ("t.csv", b"Prompt\na\n", r"row 2: 'prompt' is missing; add it \(is 'Prompt' meant to be it\?\)"),
+        ("t.csv", b"prompt,expected_output\na,1,2\n", r"row 2: 3 cells, and the header names 2; put quotes"),
         ("t.csv", b"prompt,time_limit\na,soon\n", r"row 2: 'time_limit' must be a finite number, not a string"),
         ("t.csv", b'prompt\n"a', r":2: not CSV: unexpected end of data"),
-        ("t.csv", "prompt\ncaf\u00e9\n".encode("latin-1"), r":2: not UTF-8 \(byte 4 is 0xe9\); save the file as UTF-8"),
         ("t.csv", b"", r"there is no problem in it"),
         ("t.parquet", table_file("parquet")[:-20], r"the table is cut off or damaged \(.*\); fetch or save it again"),
         ("t.arrow", table_file("file")[:100], r"the table is cut off or damaged"),
-        ("t.xlsx", b"PK\x03\x04rest", r"a spreadsheet or a zip archive; save it as CSV"),
+        ("t.xlsx", b"PK\x03\x04rest", r"a zip archive, and no readable .xlsx \(.*\); save it as CSV"),
         ("t.jsonl.zst", b"\x28\xb5\x2f\xfdrest", r"compressed with zstd; unpack it, or use gzip"),
     ],
 )  # fmt: skip

@@ -19,8 +19,9 @@ from weakref import WeakSet
 
 from halo_forge.errors import UserError, quote
 from halo_forge.judge.client import JudgingClient, no_verdict
-from halo_forge.problems.base import UnknownKeys, read_problem
+from halo_forge.problems.base import read_problem
 from halo_forge.problems.files import Record, Source
+from halo_forge.problems.findings import Findings
 from halo_forge.problems.jsonl import FORMAT
 from halo_forge.types import Language, Limits, Problem, Sample, TestStyle, Verdict
 
@@ -160,7 +161,7 @@ def _checked(fields: Mapping[str, Any], number: int) -> Problem:
     record = Record(number, {"prompt": "-", "id": "-", **fields}, "problem")  # judging needs neither
     problem = read_problem(record, FORMAT, _SOURCE)
     if problem.test_style is TestStyle.COMPILE:
-        keys = UnknownKeys(FORMAT)
+        keys = Findings(FORMAT)
         for key in fields:
             if key not in FORMAT.keys and (meant := keys.similar(key)) in FORMAT.tests:
                 advice = f"did you mean {quote(str(meant))}? Without tests, every answer that compiles passes"

@@ -12,14 +12,26 @@ Nothing here judges code or runs code from a data set.
 from __future__ import annotations
 
 from halo_forge.problems.base import ProblemSet
+from halo_forge.problems.selection import Selection
 
 __all__ = ["ProblemSet", "load_problems", "problem_set_names"]
 
 
-def load_problems(name_or_path: str, limit: int | None = None) -> ProblemSet:
+def load_problems(
+    name_or_path: str,
+    limit: int | None = None,
+    *,
+    since: str | None = None,
+    until: str | None = None,
+    shuffle: int | None = None,
+) -> ProblemSet:
     """The problems of a built-in set, a plug-in's set or a file, in order; with `limit`, only the first `limit`.
 
     The whole file is checked, whatever the limit.
+
+    Args:
+        since, until: only problems of contests from and up to this day (``2025-01-31``) or month (``2025-01``).
+        shuffle: the seed of a random order, in which the limit then applies.
 
     Raises:
         ProblemFileError: the set or file does not exist, or has an error. The message is one line,
@@ -27,7 +39,7 @@ def load_problems(name_or_path: str, limit: int | None = None) -> ProblemSet:
     """
     from halo_forge.problems.registry import load  # pydantic is slow to import, and --help does not need it
 
-    return load(name_or_path, limit)
+    return load(name_or_path, Selection.of(limit, since, until, shuffle))
 
 
 def problem_set_names() -> list[str]:

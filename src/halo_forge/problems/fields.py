@@ -68,12 +68,18 @@ def _number_as_text(value: object) -> object:
     return str(value) if isinstance(value, int) and not isinstance(value, bool) else value
 
 
+def whole_number(value: object) -> object:
+    """A float without a fraction as an integer: pandas writes 1.0 for 1 in a column that has gaps."""
+    return int(value) if isinstance(value, float) and value.is_integer() and abs(value) < 2**53 else value
+
+
 Characters = Annotated[str, AfterValidator(_characters)]
 Text = Annotated[str, AfterValidator(_text)]
 Code = Annotated[str, AfterValidator(_filled)]  # also for prompts; `escape_invalid_characters` handles NUL etc.
 Label = Annotated[str, AfterValidator(_label)]
 Identifier = Annotated[str, AfterValidator(_identifier)]
-TaskId = Annotated[str, BeforeValidator(_number_as_text), AfterValidator(_label)]  # MBPP's ids are numbers
+TaskId = Annotated[Label, BeforeValidator(lambda value: _number_as_text(whole_number(value)))]  # often a number
+Printed = Annotated[str, BeforeValidator(_number_as_text)]  # no float, because 2.50 can't be told from 2.5
 
 # pydantic's error type -> our message. {kind} describes the invalid value; other placeholders are pydantic's context.
 MESSAGES: Mapping[str, str] = {
@@ -103,25 +109,52 @@ def checked(model: type[Model], record: Record, source: Source) -> Model:
     try:
         return model.model_validate(record.data)
     except ValidationError as error:
-        if record.is_text:
-            return checked(model, replace(record, data=_with_values(record.data, error), is_text=False), source)
+        if (data := _with_values(record, error)) != record.data:
+            return checked(model, replace(record, data=data, is_text=False), source)
         message, fault = error_message(error), error.errors()[0]
         if fault["type"] == "missing" and len(fault["loc"]) == 1:
             similar = closest(str(fault["loc"][0]), record.data, cutoff=0.8)
             message += "" if similar is None else f" (is {quote(similar)} meant to be it?)"
+        if fault["type"] in ("int_type", "float_type") and isinstance(text := fault["input"], str):
+            message += f" ({quote(text)}); write it without units and without a separator of thousands"
         raise source.bad(message, record) from None
 
 
-def _with_values(cells: JSONObject, error: ValidationError) -> JSONObject:
-    """The cells of a table, in which those that must not be text are read as JSON."""
-    values = {}
+def _with_values(record: Record, error: ValidationError) -> JSONObject:
+    """The record's data, with numbers read from texts that have to be numbers; in a spreadsheet, other values too."""
+    cells, values = record.data, {}
     for fault in error.errors():
         name = str(fault["loc"][0])
-        if len(fault["loc"]) == 1 and fault["type"].endswith("_type"):
-            text = str(cells[name]).strip()
+        is_read = fault["type"].endswith("_type") if record.is_text else fault["type"] in ("int_type", "float_type")
+        if len(fault["loc"]) == 1 and is_read and isinstance(cells[name], str):
             with contextlib.suppress(ValueError, RecursionError):
-                values[name] = json.loads(text.lower() if text.lower() in ("true", "false") else text)
+                values[name] = _value(str(cells[name]).strip(), fault["type"])
     return {**cells, **values}
+
+
+_TRUTH = {
+    **dict.fromkeys(["true", "yes", "y", "1", "wahr", "vrai", "verdadero", "vero", "waar", "verdadeiro"], True),
+    **dict.fromkeys(["false", "no", "n", "0", "falsch", "faux", "falso", "onwaar"], False),
+}
+_NUMBER = re.compile(r"[+-]?(?:[0-9]+[.,]?[0-9]*|[.,][0-9]+)(?:[eE][+-]?[0-9]+)?")
+_THOUSANDS = re.compile(r"[1-9][0-9]{0,2}[.,][0-9]{3}")
+
+
+def _value(text: str, wanted: str) -> object:
+    """What a cell stands for, as spreadsheets of any country write it. `wanted` is pydantic's type of error.
+
+    ``1,024`` may be about one or about a thousand, so it is no number here.
+
+    Raises:
+        ValueError: it is not of that type.
+    """
+    if wanted == "bool_type":
+        return _TRUTH.get(text.lower(), text)
+    if wanted not in ("int_type", "float_type"):
+        return json.loads(text)
+    if not _NUMBER.fullmatch(text) or (_THOUSANDS.fullmatch(text) and ("," in text or wanted == "int_type")):
+        raise ValueError(text)
+    return int(text) if text.isdecimal() else whole_number(float(text.replace(",", ".")))
 
 
 def error_message(error: ValidationError) -> str:
@@ -132,6 +165,26 @@ def error_message(error: ValidationError) -> str:
     first, *rest = fault["loc"]
     field = str(first) + "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in rest)
     return f"{quote(field)} {words.format(**context)}"
+
+
+_NO_STATEMENT = re.compile(
+    r"""(?:\s+|(?:\#|//).*|/\*(?s:.*?)(?:\*/|\Z)|[rR]?(?P<quote>"{3}|'{3})(?s:.*?)(?:(?P=quote)|\Z))*+"""
+)
+_CODE_LINE = re.compile(
+    r"(?:<\?|@|\w+ *=[^=])|.*[{;(\[]$|(?:async +)?(?:def|class) +\w+ *[(:]"
+    r"|(?:import|package) +[\w.\"]+(?:$| as |,)|from +[\w.]+ +import |(?:pub +)?(?:fn|func|function) +\w+ *[(<]"
+    r"|(?:[a-z][\w:<>*&]* +){1,3}[*&]?\w+\(.*\)\s*$"
+)
+
+
+def is_prose(prompt: str) -> bool:
+    """Whether a prompt is a request in words, so that it can't be the beginning of a program.
+
+    Its first line outside of comments decides. A prompt that is all comment is code.
+    """
+    found = _NO_STATEMENT.match(prompt)
+    line = prompt[found.end() if found else 0 :].partition("\n")[0].strip()
+    return bool(line) and _CODE_LINE.match(line[:1000]) is None
 
 
 def defines_check(tests: str) -> bool:

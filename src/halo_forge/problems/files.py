@@ -1,21 +1,22 @@
 """Opens the files that the user names, and reads the JSON objects in them with their positions for error messages.
 
-A file has one object per line, or one list of them, or it is a table (`halo_forge.problems.tables`). Gzip and UTF-16,
-which Windows PowerShell writes, are detected by content and not by name, and so are tables except CSV. A file is opened
-once and read without seeking, so pipes work.
+A file has one object per line, or one list of them, or it is a table (`halo_forge.problems.tables`) or a spreadsheet
+(`halo_forge.problems.spreadsheets`). All of these are detected by content, and so are gzip and UTF-16, which Windows
+PowerShell writes. A file is opened once, so pipes work.
 """
 
 from __future__ import annotations
 
 import gzip
 import io
+import itertools
 import json
 import os
 import re
 import zlib
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from pydantic_core import from_json
@@ -26,8 +27,7 @@ from halo_forge.types import JSONObject
 GZIP_MAGIC = b"\x1f\x8b"
 UTF_16_MARKS = (b"\xff\xfe", b"\xfe\xff")
 _NOT_READ = {  # by the first bytes
-    b"PK\x03\x04": "a spreadsheet or a zip archive; save it as CSV, or unpack it",
-    b"\xd0\xcf\x11\xe0": "an old spreadsheet; save it as CSV",
+    b"\xd0\xcf\x11\xe0": "an old or encrypted spreadsheet; save it as .xlsx or CSV",
     b"\x28\xb5\x2f\xfd": "compressed with zstd; unpack it, or use gzip",
     b"\xfd7zX": "compressed with xz; unpack it, or use gzip",
     b"BZh9": "compressed with bzip2; unpack it, or use gzip",
@@ -70,7 +70,7 @@ class _FromUtf16:
         return self._text.read(size).encode()
 
 
-_ENDING = re.compile(r"(\.(jsonl|ndjson|json|csv|tsv|parquet|arrow))?(\.gz)?$", re.IGNORECASE)
+_ENDING = re.compile(r"(\.(jsonl|ndjson|json|csv|tsv|xlsx|parquet|arrow))?(\.gz)?$", re.IGNORECASE)
 _CSV_ENDING = re.compile(r"\.(csv|tsv)(\.gz)?$", re.IGNORECASE)
 
 
@@ -146,6 +146,8 @@ class Item:
         odd_numbers: whether the line, or the whole list, has a NaN or Infinity. Python's json module writes them,
             but JSON does not allow them.
         is_text: whether all values are text, as in a CSV file, even those that stand for numbers.
+        has_decimal_commas: whether it is a row of a CSV file of the kind that has ``2,5`` for 2.5.
+        columns: all columns of a spreadsheet, also those that are empty in this row.
     """
 
     number: int
@@ -153,6 +155,8 @@ class Item:
     unit: str = "line"
     odd_numbers: bool = False
     is_text: bool = False
+    has_decimal_commas: bool = False
+    columns: Sequence[str] = ()
 
     @property
     def place(self) -> str:
@@ -174,10 +178,14 @@ class Source:
     Attributes:
         name: the path as the user typed it, or the name of a built-in set.
         error: `ProblemFileError` or `SampleFileError`.
+        columns: the keys that the reader of the records knows. They show which row of a spreadsheet is its header.
+        notes: gets a line for each guess that was made while the file was read.
     """
 
     name: str
     error: type[UserError]
+    columns: frozenset[str] = frozenset()
+    notes: list[str] = field(default_factory=list, compare=False)
 
     def bad(self, what: str, where: int | Item | None = None) -> UserError:
         """An error with the message `what`, about a line, an item or the whole file."""
@@ -221,25 +229,42 @@ def read_items(stream: ByteStream, source: Source, skip: Callable[[bytes], bool]
     Args:
         skip: whether to leave a line of JSONL out. It is not asked about the first one, which shows the format.
     """
-    from halo_forge.problems import tables  # which needs this module
+    from halo_forge.problems import spreadsheets, tables  # which need this module
 
-    lines, first = _lines(stream, source), True
-    if _CSV_ENDING.search(source.name):
-        yield from tables.read_csv((_decode(raw, source, number) for number, raw in lines), source)
+    lines = _lines(stream, source)
+    head = list(_up_to_content(lines))
+    first = head[-1][1] if head else b""
+    if first.startswith(tables.MAGIC):
+        yield from tables.read_table(first + _read(stream.read, -1, source, None), source)
         return
-    for number, raw in lines:
-        if skip is not None and not first and skip(raw):
-            continue
-        if first and raw.startswith(tables.MAGIC):
-            yield from tables.read_table(raw + _read(stream.read, -1, source, None), source)
+    if first.startswith(spreadsheets.ZIP_MAGIC):
+        yield from spreadsheets.read_workbook(first + _read(stream.read, -1, source, None), source)
+        return
+    if _LIST.match(first):
+        yield from _list_items(first, stream, source)
+        return
+    if not _OBJECT.match(first):
+        head += itertools.islice(lines, spreadsheets.MAX_TITLE_ROWS)
+        if _CSV_ENDING.search(source.name) or spreadsheets.has_header([raw for _, raw in head], source):
+            yield from spreadsheets.read_csv((raw for _, raw in itertools.chain(head, lines)), source)
             return
-        if first and raw.lstrip().startswith(b"["):
-            yield from _list_items(raw, stream, source)
-            return
-        if raw.strip():
-            first = False
+    for number, raw in itertools.chain(head, lines):
+        if not _NO_DATA.match(raw) and (skip is None or raw is first or not skip(raw)):
             value, odd = _parse(_decode(raw, source, number), source, number)
             yield (Record if isinstance(value, dict) else Item)(number, value, odd_numbers=odd)
+
+
+_NO_DATA = re.compile(rb"\s*(?:\Z|#|//|```)")  # a blank line, a comment, or the fence of a chat
+_OBJECT = re.compile(rb"\s*\{")
+_LIST = re.compile(rb'\s*\[\s*(?:[][{"0-9-]|true|false|null|\Z)')  # and not a title such as [Draft]
+
+
+def _up_to_content(lines: Iterator[tuple[int, bytes]]) -> Iterator[tuple[int, bytes]]:
+    """The first line that is not blank, and the blank ones before it."""
+    for line in lines:
+        yield line
+        if line[1].strip():
+            return
 
 
 def _lines(stream: ByteStream, source: Source) -> Iterator[tuple[int, bytes]]:
@@ -248,7 +273,7 @@ def _lines(stream: ByteStream, source: Source) -> Iterator[tuple[int, bytes]]:
     while raw := _read(stream.readline, MAX_LINE_BYTES + 1, source, number):
         if len(raw) > MAX_LINE_BYTES:
             raise source.bad(f"longer than {MAX_LINE_BYTES // 1024**2} MB; write one object a line", number)
-        yield number, raw.removeprefix(BYTE_ORDER_MARK) if number == 1 else raw
+        yield number, raw.removeprefix(BYTE_ORDER_MARK)  # files that were joined have several
         number += 1
 
 

@@ -54,13 +54,13 @@ class HubSet:
     count: int | None = None
     size_mb: float | None = None
 
-    def records(self) -> Iterator[Record]:
+    def records(self, columns: frozenset[str] = frozenset()) -> Iterator[Record]:
         """Fetch the files that are not cached, and read their records, which are numbered throughout."""
         with hub_errors(f"data set '{self.repository}'", ProblemFileError, "try again with a network, or give a file"):
             paths = self._fetch()
         before = 0
         for path, file in zip(paths, self.files, strict=True):
-            source = Source(f"{self.repository}/{file}", ProblemFileError)
+            source = Source(f"{self.repository}/{file}", ProblemFileError, columns)
             last = 0
             with open_file(path, source) as stream:
                 for record in read_records(stream, source):

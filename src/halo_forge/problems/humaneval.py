@@ -17,7 +17,7 @@ from importlib import metadata, resources
 
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems.base import Format, ProblemSet, build_set
-from halo_forge.problems.fields import Code, Identifier, Label, StrictRecord, checked, defines_check
+from halo_forge.problems.fields import Code, Identifier, StrictRecord, TaskId, checked, defines_check, is_prose
 from halo_forge.problems.files import Record, Source, read_records
 from halo_forge.types import Language, Problem, SampleForm
 
@@ -28,7 +28,7 @@ PACKAGE = "human-eval"
 class HumanEvalRecord(StrictRecord):
     """One line of the file."""
 
-    task_id: Label
+    task_id: TaskId
     prompt: Code
     entry_point: Identifier
     test: Code
@@ -56,15 +56,16 @@ def to_problem(record: Record, source: Source) -> Problem:
     fields = checked(HumanEvalRecord, record, source)
     if not defines_check(fields.test):
         raise source.bad("'test' does not define check(candidate); correct the suite", record)
+    is_code = not is_prose(fields.prompt)  # other tools use these keys for requests in words too
     return Problem(
         id=fields.task_id,
         prompt=fields.prompt,
         language=Language.PYTHON,
         tests=fields.test,
         entry_point=fields.entry_point,
-        prompt_is_code=True,
+        prompt_is_code=is_code,
         solution=fields.canonical_solution,
-        solution_form=SampleForm.COMPLETION,
+        solution_form=SampleForm.COMPLETION if is_code else SampleForm.SOLUTION,
     )
 
 

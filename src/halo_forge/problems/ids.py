@@ -2,21 +2,37 @@
 
 An exact id always matches. Otherwise letter case, blanks around it and the form of Unicode are ignored, and ``/``,
 ``_``, ``-`` and blanks are interchangeable, so that a folder ``HumanEval_0`` matches ``HumanEval/0``. The number at the
-end of an id is enough (``2`` for ``Mbpp/2``).
+end of an id is enough (``2`` for ``Mbpp/2``), unless it is only the problem's position in its file (``line-2``).
 """
 
 from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+
+from halo_forge.problems.files import Item
+
+_POSITIONAL = re.compile(r"(line|item|row)-[0-9]+")
+
+
+def positional_id(item: Item) -> str:
+    """The id of a problem whose record names none."""
+    return f"{item.unit}-{item.number}"
+
+
+def is_positional(name: str) -> bool:
+    """Whether an id has the form of `positional_id`."""
+    return _POSITIONAL.fullmatch(name) is not None
 
 
 class Spellings:
     """The ids of a problem set by their spellings."""
 
-    def __init__(self, ids: Iterable[str]) -> None:
+    def __init__(self, ids: Iterable[str], earlier: Mapping[str, str]) -> None:
+        """For `earlier`, see `ProblemSet.earlier_ids`."""
         self._ids = frozenset(ids)
+        self._earlier = earlier
         self._known: dict[str, list[str]] = {}
         for known in sorted(self._ids):
             for spelling in _spellings(known):
@@ -24,11 +40,12 @@ class Spellings:
 
     def matches(self, name: str) -> list[str]:
         """The ids that `name` may stand for."""
-        return [name] if name in self._ids else self._known.get(_normalized(name), [])
+        exact = name if name in self._ids else self._earlier.get(name)
+        return [str(exact)] if exact in self._ids else self._known.get(_normalized(name), [])
 
 
 def _spellings(known: str) -> set[str]:
-    number = re.search(r"[/_ -]([0-9]{1,18})$", known)
+    number = None if is_positional(known) else re.search(r"[/_ -]([0-9]{1,18})$", known)
     return {_normalized(known), *([] if number is None else [number[1].lstrip("0") or "0"])}
 
 

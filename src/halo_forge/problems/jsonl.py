@@ -20,13 +20,26 @@ from itertools import filterfalse
 from pathlib import PurePosixPath
 from typing import Annotated, TypeVar
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import AliasChoices, BaseModel, BeforeValidator, ConfigDict, Field
 
 from halo_forge.errors import closest, quote
 from halo_forge.languages import NAMES
 from halo_forge.problems.base import Format
-from halo_forge.problems.fields import Characters, Code, Identifier, Label, StrictRecord, Text, checked, defines_check
+from halo_forge.problems.fields import (
+    Characters,
+    Code,
+    Identifier,
+    Label,
+    Printed,
+    StrictRecord,
+    TaskId,
+    Text,
+    checked,
+    defines_check,
+    whole_number,
+)
 from halo_forge.problems.files import Record, Source
+from halo_forge.problems.ids import positional_id
 from halo_forge.types import (
     Case,
     CustomTest,
@@ -44,6 +57,7 @@ MAX_TIME_S = 3600.0
 MAX_MEMORY_MB = 1024 * 1024
 DEFAULT_TOLERANCE = 1e-6
 MAX_TEMPERATURE = 10.0
+ID_KEYS = ("task_id", "problem_id", "question_id")  # what other tools call the id
 TEST_KEYS = ("tests", "cases", "expected_output", "command")  # a problem has at most one of these
 
 Choice = TypeVar("Choice", bound=StrEnum)
@@ -51,25 +65,25 @@ Stop = Annotated[Characters, Field(min_length=1)]  # whitespace alone is allowed
 
 
 class CaseRecord(BaseModel):
-    """One item of ``cases``. Unknown keys are an error, because ignoring an ``input`` would give wrong verdicts."""
+    """One item of ``cases``. Unknown keys are an error, because ignoring one would give wrong verdicts."""
 
     model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
 
-    expected_output: str
-    stdin: str = ""
+    expected_output: Annotated[Printed, Field(validation_alias=AliasChoices("expected_output", "output"))]
+    stdin: Annotated[Printed, Field(validation_alias=AliasChoices("stdin", "input"))] = ""
 
 
 class ProblemRecord(StrictRecord):
     """One line of the file. Each field is validated on its own; `to_problem` checks how they combine."""
 
     prompt: Code
-    id: Label | None = None
+    id: TaskId | None = None
     language: Label | None = None
-    category: Label | None = None
-    concept: Label | None = None
-    difficulty: Label | None = None
-    expected_output: str | None = None
-    stdin: str | None = None
+    category: TaskId | None = None
+    concept: TaskId | None = None
+    difficulty: TaskId | None = None
+    expected_output: Printed | None = None
+    stdin: Printed | None = None
     cases: Annotated[list[CaseRecord], Field(min_length=1)] | None = None
     comparison: Label | None = None
     tolerance: Annotated[float, Field(ge=0, allow_inf_nan=False)] | None = None
@@ -83,10 +97,10 @@ class ProblemRecord(StrictRecord):
     prompt_is_code: bool | None = None
     solution: Code | None = None
     time_limit: Annotated[float, Field(gt=0, le=MAX_TIME_S, allow_inf_nan=False)] | None = None
-    memory_limit: Annotated[int, Field(ge=1, le=MAX_MEMORY_MB)] | None = None
+    memory_limit: Annotated[int, Field(ge=1, le=MAX_MEMORY_MB), BeforeValidator(whole_number)] | None = None
     temperature: Annotated[float, Field(ge=0, le=MAX_TEMPERATURE, allow_inf_nan=False)] | None = None
     top_p: Annotated[float, Field(gt=0, le=1, allow_inf_nan=False)] | None = None
-    max_tokens: Annotated[int, Field(ge=1)] | None = None
+    max_tokens: Annotated[int, Field(ge=1), BeforeValidator(whole_number)] | None = None
     system_prompt: Characters | None = None
     stop: list[Stop] | None = None
 
@@ -101,7 +115,7 @@ def to_problem(record: Record, source: Source) -> Problem:
     if (fault := _contradiction(fields, language)) is not None:
         raise source.bad(fault, record)
     return Problem(
-        id=f"{record.unit}-{record.number}" if fields.id is None else fields.id,
+        id=positional_id(record) if fields.id is None else fields.id,
         prompt=fields.prompt,
         language=language,
         category=fields.category,
@@ -190,9 +204,19 @@ def _member(kind: type[Choice], key: str, value: str | None, default: Choice, re
     """The member of the enum `kind` that the field `key` names."""
     if value is None:
         return default
-    if value not in list(kind):
+    if value.strip().lower() not in list(kind):
         raise source.bad(f"unknown {key} {quote(value)}; use one of: {', '.join(kind)}", record)
-    return kind(value)
+    return kind(value.strip().lower())
+
+
+def _renamed(data: JSONObject) -> dict[str, str]:
+    """The keys of other tools that stand for ours in this record."""
+    names = {}
+    if data.get("id") is None and (key := next((key for key in ID_KEYS if data.get(key) is not None), None)):
+        names[key] = "id"
+    if data.get("stdin") is None and data.get("expected_output") is not None and "input" in data:
+        names["input"] = "stdin"
+    return names
 
 
 # Names that other tools use for our keys. They may also mean something else, so they are suggested but never read.
@@ -210,6 +234,7 @@ FORMAT = Format(
     to_problem,
     tests=frozenset(TEST_KEYS),
     other_names=OTHER_NAMES,
+    renamed=_renamed,
 )
 
 

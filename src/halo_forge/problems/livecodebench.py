@@ -32,7 +32,7 @@ from dataclasses import replace
 from typing import Any
 
 from halo_forge.problems.base import Format
-from halo_forge.problems.fields import Characters, Code, Identifier, Label, StrictRecord, checked
+from halo_forge.problems.fields import Characters, Code, Identifier, Label, StrictRecord, TaskId, checked
 from halo_forge.problems.files import Record, Source
 from halo_forge.problems.suites import build_suite
 from halo_forge.types import Case, Language, Limits, Match, OutputComparison, Problem
@@ -57,7 +57,7 @@ _FUNCTION = "Use this starter code:"
 class LiveCodeBenchRecord(StrictRecord):
     """One problem."""
 
-    question_id: Label
+    question_id: TaskId
     question_content: Code
     starter_code: Characters = ""
     difficulty: Label | None = None

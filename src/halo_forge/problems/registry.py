@@ -17,6 +17,7 @@ import itertools
 import os
 import re
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from importlib import metadata, resources
@@ -27,6 +28,7 @@ from halo_forge.problems import bigcodebench, composed, evalplus, hub, humaneval
 from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.benchmarks import BENCHMARKS
 from halo_forge.problems.files import Record, Source, open_file, read_records, stem
+from halo_forge.problems.selection import ALL, Selection
 from halo_forge.types import JSONObject, Problem
 
 _PLUGIN_SETS, _PLUGIN_FORMATS = "halo_forge.problems", "halo_forge.formats"
@@ -119,17 +121,19 @@ def names() -> list[str]:
     return list(dict.fromkeys([*BUILT_IN, *sorted(metadata.entry_points(group=_PLUGIN_SETS).names)]))
 
 
-def load(name_or_path: str, limit: int | None = None) -> ProblemSet:
+def load(name_or_path: str, selection: Selection = ALL) -> ProblemSet:
     """The problems of a built-in set, a plug-in's set or a file; see `halo_forge.problems.load_problems`."""
     if name_or_path in BUILT_IN:
-        return BUILT_IN[name_or_path]().limited(limit)
+        return BUILT_IN[name_or_path]().selected(selection)
     name, colon, number = name_or_path.partition(":")
     if colon and name == composed.NAME:
-        return composed.load(number).limited(limit)
-    return (_plugin_set(name_or_path) or _load_from_hub(name_or_path) or _read_file(name_or_path)).limited(limit)
+        return composed.load(number).selected(selection)
+    if (of_plugin := _plugin_set(name_or_path)) is not None:
+        return of_plugin.selected(selection)
+    return _load_from_hub(name_or_path, selection) or _read_file(name_or_path, selection)
 
 
-def _load_from_hub(name: str) -> ProblemSet | None:
+def _load_from_hub(name: str, selection: Selection) -> ProblemSet | None:
     """The benchmark or data set with this name, fetched if needed; ``None`` if `name` can only be a file."""
     family = [known for known in BENCHMARKS if known.startswith(f"{name.partition(':')[0]}:")]
     if family and name not in BENCHMARKS:
@@ -139,8 +143,9 @@ def _load_from_hub(name: str) -> ProblemSet | None:
         found = hub.find(name)
     if found is None:
         return None
-    source = Source(name, ProblemFileError)
-    problems = _build(name.replace("+", "-plus"), found.repository, found.records(), source, found.form)
+    source = Source(name, ProblemFileError, _columns())
+    records = found.records(source.columns)
+    problems = _build(name.replace("+", "-plus"), found.repository, records, source, selection, found.form)
     notes = problems.notes
     if name not in BENCHMARKS:
         stays = f"{found.repository} stays at the commit {found.revision[:12]} that was fetched first"
@@ -148,15 +153,29 @@ def _load_from_hub(name: str) -> ProblemSet | None:
     return replace(problems, revision=found.revision, notes=notes)
 
 
-def _read_file(path: str) -> ProblemSet:
-    source = Source(path, ProblemFileError)
+def _columns() -> frozenset[str]:
+    """The keys of all formats."""
+    keys = {*jsonl.ID_KEYS, *jsonl.OTHER_NAMES, "input"}.union(*(form.keys for form in FORMATS.values()))
+    for entry in metadata.entry_points(group=_PLUGIN_FORMATS):
+        with suppress(Exception):  # `_plugin_format` reports it
+            keys.update(entry.load().keys)
+    return frozenset(keys)
+
+
+def _read_file(path: str, selection: Selection) -> ProblemSet:
+    source = Source(path, ProblemFileError, _columns())
     known = [*names(), *(name for name in BENCHMARKS if ":" not in name)]
     with open_file(path, source, known) as stream:
-        return _build(stem(path), path, read_records(stream, source), source)
+        return _build(stem(path), path, read_records(stream, source), source, selection)
 
 
 def _build(
-    name: str, origin: str, records: Iterator[Record], source: Source, file_format: Format | None = None
+    name: str,
+    origin: str,
+    records: Iterator[Record],
+    source: Source,
+    selection: Selection,
+    file_format: Format | None = None,
 ) -> ProblemSet:
     """The problem set of some records, whose format is that of the first one if it is not given."""
     first = list(itertools.islice(records, 1))
@@ -164,7 +183,7 @@ def _build(
         file_format = _plugin_format(first[0].data, source) or _known_format(first[0].data)
     safe_name = re.sub(r"[^\w.-]+", "-", name)[:80].strip("-.")  # only characters that are safe in file names
     return build_set(
-        safe_name or "problems", origin, itertools.chain(first, records), file_format or jsonl.FORMAT, source
+        safe_name or "problems", origin, itertools.chain(first, records), file_format or jsonl.FORMAT, source, selection
     )
 
 

@@ -1,45 +1,15 @@
-"""Reads tables: CSV, Parquet and Arrow files. Each row is a record, and an empty cell is a missing key.
-
-The cells of a CSV file are text and stay text: ``007`` is never a number. Where a format needs a number or a list,
-`halo_forge.problems.fields.checked` reads it from the text.
-"""
+"""Reads Parquet and Arrow files. Each row is a record, and an empty cell is a missing key."""
 
 from __future__ import annotations
 
-import csv
 from collections.abc import Iterator
 from typing import Any
 
-from halo_forge.errors import first_line, pip_install, quote
-from halo_forge.problems.files import MAX_LINE_BYTES, Record, Source
+from halo_forge.errors import first_line, pip_install
+from halo_forge.problems.files import Record, Source
 
 _PARQUET, _ARROW, _ARROW_STREAM = b"PAR1", b"ARROW1", b"\xff\xff\xff\xff"
 MAGIC = (_PARQUET, _ARROW, _ARROW_STREAM)
-
-
-def read_csv(lines: Iterator[str], source: Source) -> Iterator[Record]:
-    """Yield the rows of a CSV file. Their numbers are those of a spreadsheet, where the names are row 1."""
-    csv.field_size_limit(MAX_LINE_BYTES)
-    first = next(lines, "")
-    delimiter = max(",;\t", key=first.count)
-
-    def all_lines() -> Iterator[str]:
-        yield first
-        yield from lines
-
-    rows = csv.reader(all_lines(), delimiter=delimiter, strict=True)
-    try:
-        names = [name.strip() for name in next(rows, [])]
-        for number, cells in enumerate(rows, start=2):
-            record = Record(number, dict(zip(names, cells, strict=False)), "row", is_text=True)
-            if any(cells[len(names) :]):
-                what = f"{len(cells)} cells, and the first row names {len(names)}; put quotes around texts with a "
-                raise source.bad(what + quote(delimiter), record)
-            record.data = {name: cell for name, cell in record.data.items() if name and cell}
-            if record.data:
-                yield record
-    except csv.Error as fault:
-        raise source.bad(f"not CSV: {fault}; save the table again", rows.line_num) from None
 
 
 def read_table(content: bytes, source: Source) -> Iterator[Record]:

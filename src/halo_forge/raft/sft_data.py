@@ -73,7 +73,7 @@ def read_data(name: str, tokenizer: PromptTokenizer, max_length: int, cancel: th
         ModelError: the model's chat template refuses a conversation.
         Cancelled: `cancel` was set.
     """
-    source = Source(name, SampleFileError)
+    source = Source(name, SampleFileError, frozenset(DataRecord.model_fields))
     reader = _Reader(source, tokenizer, max_length)
     # ``data/answers.jsonl`` has the form of a hub id, but is a missing file
     if is_hub_id(name) and not os.path.exists(name) and stem(name) == os.path.basename(name):

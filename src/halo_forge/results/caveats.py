@@ -39,7 +39,7 @@ class _Run:
 def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> tuple[Caveat, ...]:
     """The caveats of a new result."""
     judged = [problem for problem in problems.problems if problem.id in (result.problems or {})]
-    return (*_from_sentences(problems.warnings), *_of_all_kinds(_Run(result, judged, symptoms)))
+    return (*problems.caveats, *_from_sentences(problems.warnings), *_of_all_kinds(_Run(result, judged, symptoms)))
 
 
 def caveats_of(result: Result) -> tuple[Caveat, ...]:

@@ -22,10 +22,11 @@ from functools import partial
 
 from halo_forge.errors import SampleFileError
 from halo_forge.problems.base import ProblemSet
+from halo_forge.problems.fields import is_prose
 from halo_forge.problems.files import Source
 from halo_forge.problems.samples.folder import fingerprint, read_folder
-from halo_forge.problems.samples.formats import Answer, ProblemIds, SampleIndices, read_file
-from halo_forge.types import JSONObject, Sample, SampleKey
+from halo_forge.problems.samples.formats import COLUMNS, Answer, ProblemIds, SampleIndices, read_file
+from halo_forge.types import JSONObject, Sample, SampleForm, SampleKey
 
 __all__ = ["RawSample", "count_samples", "fingerprint", "raw_samples", "read_samples"]
 
@@ -61,8 +62,11 @@ def raw_samples(path: str, problem_set: ProblemSet) -> Iterator[RawSample]:
 def _numbered(
     path: str, problem_set: ProblemSet, without: Container[SampleKey] = ()
 ) -> Iterator[tuple[Answer, SampleKey]]:
-    source = Source(path, SampleFileError)
+    source = Source(path, SampleFileError, COLUMNS)
     chosen = {problem.id for problem in problem_set.problems}
+    in_words = {
+        problem.id for problem in problem_set.problems if not problem.prompt_is_code and is_prose(problem.prompt)
+    }
     ids, indices = ProblemIds(problem_set), SampleIndices()
     seen = selected = 0
     if os.path.isdir(path):
@@ -75,6 +79,8 @@ def _numbered(
         if problem_id in chosen:
             selected += 1
             key = problem_id, indices.next(problem_id, answer)
+            if problem_id in in_words and answer.fields["form"] is SampleForm.COMPLETION:
+                answer.fields["form"] = SampleForm.SOLUTION  # no program begins with the question
             if key not in without:
                 yield answer, key
     if seen == 0:

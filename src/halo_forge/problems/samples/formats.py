@@ -1,10 +1,10 @@
 """The formats of a file of samples. They are detected by content, and a file has one format throughout.
 
 - A plain sample has one text, as HumanEval and halo-forge itself write them. It names its problem under ``task_id``,
-  ``problem_id`` or ``id``. If several of these texts are present, the first one counts:
+  ``problem_id``, ``question_id`` or ``id``. If several of these texts are present, the first one counts:
 
   - ``solution``: a whole program;
-  - ``completion``: the continuation of the problem's prompt;
+  - ``completion``: the continuation of the problem's prompt, or a solution if that prompt is prose;
   - ``text``: halo-forge's own key, with ``form`` (``solution`` by default) and ``index``.
 
   ``index`` is only read with ``text``. If one sample of a problem has it, all of them must. ``n_tokens``,
@@ -24,6 +24,7 @@ A sample names its problem by an id, whose spelling (`halo_forge.problems.ids`) 
 from __future__ import annotations
 
 import itertools
+import re
 from collections import defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import dataclass
@@ -33,8 +34,9 @@ import msgspec
 
 from halo_forge.errors import UserError, closest, json_type, quote
 from halo_forge.problems.base import ProblemSet
+from halo_forge.problems.fields import whole_number
 from halo_forge.problems.files import Item, Record, Source, as_record, open_file, read_items, reject_nan
-from halo_forge.problems.ids import Spellings
+from halo_forge.problems.ids import Spellings, is_positional
 from halo_forge.types import FinishReason, JSONObject, SampleForm, SampleKey, SampleKeys
 
 
@@ -51,13 +53,15 @@ LIST_FORMATS = {  # by the key of the texts
     "code_list": ListFormat("LiveCodeBench", "question_id", "id", SampleForm.SOLUTION),
     "completions": ListFormat("MultiPL-E", "name", "name", SampleForm.COMPLETION),
 }
-ID_KEYS = ("task_id", "problem_id", "id")
+ID_KEYS = ("task_id", "problem_id", "id", "question_id")
 TEXT_KEYS = ("solution", "completion", "text")
 _FORMS = {form.value: form for form in SampleForm}
 _FINISH_REASONS = {reason.value: reason for reason in FinishReason}
 _COUNT_KEYS = ("n_tokens", "prompt_tokens", "seed", "think_tokens")
 _OPTIONAL_KEYS = frozenset({"finish_reason", *_COUNT_KEYS})
 _PROBLEM_KEYS = frozenset({"test", "tests", "test_list", "expected_output", "cases", "base_input"})
+_WHOLE_NUMBER = re.compile(r"([0-9]{1,20}|[1-9][0-9]{0,2}(?:[.,\s][0-9]{3}){1,5})(?:[.,]0{1,2})?")
+COLUMNS = frozenset({*ID_KEYS, *TEXT_KEYS, *_OPTIONAL_KEYS, "form", "index"})
 # Reads only the id of the commonest kind of line, and refuses every line that may be numbered in another way.
 _PLAIN_LINE: msgspec.json.Decoder[Any] = msgspec.json.Decoder(
     msgspec.defstruct("PlainLine", [(ID_KEYS[0], str), *((key, None, None) for key in ("index", *LIST_FORMATS))])
@@ -137,12 +141,15 @@ def _described(key: str | None) -> str:
 
 def _generations(items: Iterable[Item], source: Source, problem_set: ProblemSet) -> Iterator[Answer]:
     lists = list(items)
-    problems = [problem.id for problem in problem_set.problems]
-    total = len(problems) + len(problem_set.left_out)
-    if len(lists) not in (len(problems), total):
-        message = f"programs for {len(lists)} problems, and {problem_set.name} has {total}"
+    chosen = [problem.id for problem in problem_set.problems]
+    problems = problem_set.order or chosen
+    are_the_first = len(lists) == len(chosen) and set(problems[: len(lists)]) == set(chosen)
+    if len(lists) != len(problems) and not are_the_first:
+        message = f"programs for {len(lists)} problems, and {problem_set.name} has {len(problems)}"
         raise source.bad(f"{message}; score it with the problems it answers, all of them and in their order")
-    for item, problem in zip(lists, problems, strict=False):  # the problems that a limit left out come last
+    for item, problem in zip(lists, problems, strict=False):
+        if problem is None:
+            continue
         if not isinstance(item.data, list):
             raise source.bad(f"{json_type(item.data)} in a list of lists of programs; keep one format a file", item)
         for text in item.data:
@@ -176,6 +183,8 @@ def _plain(record: Record, source: Source) -> Answer:
         raise source.bad("a problem, not an answer to one; name a file of samples", record)
     problem = _problem(id_key, record, source)
     key = _first(data, TEXT_KEYS)
+    if key is None and (key := next((name for name in TEXT_KEYS if name in record.columns), None)):
+        data = {**data, key: ""}  # an empty cell: the model wrote nothing
     if key is None:
         raise source.bad("neither 'solution' nor 'completion'; add the one that holds the code", record)
     text = data[key]
@@ -201,7 +210,7 @@ def _first(data: JSONObject, keys: tuple[str, ...]) -> str | None:
 
 def _problem(key: str, record: Record, source: Source) -> str:
     """The id of the problem that a record names under `key`; integers are converted."""
-    value = record.data[key]
+    value = whole_number(record.data[key])
     if isinstance(value, int) and not isinstance(value, bool):
         return str(value)
     if not isinstance(value, str):
@@ -218,7 +227,10 @@ def _form(record: Record, source: Source) -> SampleForm:
 
 
 def _count(value: object) -> int | None:
-    """`value` if it is an integer of at least 0, otherwise ``None``. ``True`` does not count as an integer."""
+    """The whole number of at least 0 that `value` is or spells, otherwise ``None``. ``True`` is no number."""
+    if isinstance(value, str) and (found := _WHOLE_NUMBER.fullmatch(value.strip())):
+        return int(re.sub(r"\D", "", found[1]))
+    value = whole_number(value)
     return value if isinstance(value, int) and not isinstance(value, bool) and value >= 0 else None
 
 
@@ -227,7 +239,8 @@ class ProblemIds:
 
     def __init__(self, problem_set: ProblemSet) -> None:
         self._set = problem_set
-        self._spellings = Spellings({problem.id for problem in problem_set.problems} | problem_set.left_out)
+        ids = {problem.id for problem in problem_set.problems} | problem_set.left_out
+        self._spellings = Spellings(ids, problem_set.earlier_ids)
 
     def find(self, answer: Answer) -> str:
         """The id of the problem that an answer names."""
@@ -238,6 +251,8 @@ class ProblemIds:
         if not matches:
             near = closest(answer.problem, (problem.id for problem in self._set.problems))
             advice = "score it with the problems it answers" if near is None else f"did you mean {quote(near)}?"
+            if is_positional(first := self._set.problems[0].id) and not is_positional(answer.problem):
+                advice = f"its problems are named by their place, such as {quote(first)}; give each an 'id'"
             raise answer.error(f"{self._set.name} has no problem {quote(answer.problem)}; {advice}")
         return matches[0]
 

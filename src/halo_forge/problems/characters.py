@@ -1,0 +1,110 @@
+r"""Replaces the characters of a problem that no compiler or tokenizer takes.
+
+JSON can encode NUL and halves of surrogate pairs, as ``\u0000`` and ``\ud800``.
+
+- In string literals of code, they become equivalent escapes of the problem's language. So does a carriage return that
+  would end the line.
+- In a prompt, they become ``\ufffd``.
+- In tests outside a string literal, they make it impossible to judge the problem, and `Problem.fault` says so. The same
+  holds for half of a surrogate pair in an input or an expected output, where NUL is allowed.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from halo_forge.types import Case, Language, Problem
+
+_SURROGATE = re.compile(r"[\ud800-\udfff]")
+_INVALID = re.compile(r"[\0\ud800-\udfff]")
+_INVALID_IN_CODE = re.compile(r"[\0\ud800-\udfff]|\r(?!\n)")
+_REPLACEMENT = "\ufffd"
+# These languages need \000 for NUL: Python's bytes have no \u0000, C does not allow it, and \0 followed by a digit is a
+# different character.
+_OCTAL = frozenset({Language.C, Language.CPP, Language.GO, Language.JAVA, Language.PYTHON})
+_UTF_16 = frozenset({Language.CSHARP, Language.JAVA, Language.JAVASCRIPT, Language.PYTHON, Language.TYPESCRIPT})
+_RETURN_ENDS_LINE = _UTF_16 | {Language.RUST}
+_RAW_PREFIX = re.compile(r"(?:\b[bB]?[rR][bB]?|@\$?)\Z")  # prefix of a raw string, which has no escapes
+
+
+def escape_invalid_characters(problem: Problem, place: str) -> Problem:
+    """The problem with these characters replaced, or with a fault that names `place`, its position in the file."""
+    codes = (problem.tests, problem.preamble, problem.solution)
+    tests, preamble, solution = (None if code is None else _escaped(code, problem.language) for code in codes)
+    cases = tuple(Case(_replaced(case.stdin), _replaced(case.expected_output)) for case in problem.cases)
+    fault = problem.fault
+    if _INVALID.search(f"{tests}{preamble}"):
+        fault = f"{place}: the tests hold a NUL character, or half of a surrogate pair, outside of a string"
+    elif cases != problem.cases:
+        fault = f"{place}: an input or an expected output holds half of a surrogate pair, which is no text"
+    prompt = _escaped(problem.prompt, problem.language) if problem.prompt_is_code else problem.prompt
+    return replace(
+        problem,
+        prompt=_INVALID.sub(_REPLACEMENT, prompt),
+        cases=cases,
+        tests=None if tests is None else _replaced(tests),
+        preamble=None if preamble is None else _replaced(preamble),
+        solution=solution,
+        fault=fault,
+    )
+
+
+def _replaced(text: str) -> str:
+    return _SURROGATE.sub(_REPLACEMENT, text)
+
+
+def may_have_invalid_characters(problem: Problem) -> bool:
+    """A fast check, because hardly any problem has one."""
+    cases = (text for case in problem.cases for text in (case.stdin, case.expected_output))
+    texts = (problem.prompt, problem.tests, problem.preamble, problem.solution, *cases)
+    return any(
+        "\0" in text or "\r" in text or (not text.isascii() and _SURROGATE.search(text) is not None)
+        for text in texts
+        if text is not None
+    )
+
+
+def _escaped(text: str, language: Language) -> str:
+    """The source code with escapes in its string literals, where the language has a suitable escape."""
+
+    def escape(found: re.Match[str]) -> str:
+        line = text[text.rfind("\n", 0, found.start()) + 1 : found.start()]
+        quote = _open_quote(line)
+        if found[0] == "\r":
+            return r"\r" if len(quote) == 1 and language in _RETURN_ENDS_LINE else "\r"
+        return _escape(found[0], language) if quote else found[0]
+
+    return _INVALID_IN_CODE.sub(escape, text)
+
+
+def _escape(character: str, language: Language) -> str:
+    if character == "\0" and language in _OCTAL:
+        return r"\000"
+    if language in _UTF_16:
+        return f"\\u{ord(character):04x}"
+    if character == "\0" and language is Language.RUST:
+        return r"\u{0}"
+    if language in _OCTAL:
+        return "".join(f"\\{byte:03o}" for byte in character.encode("utf-8", "surrogatepass"))
+    return character
+
+
+def _open_quote(line: str) -> str:
+    """The opening quote of the string literal that is still open at the end of `line`.
+
+    Empty if no string is open, or if it is a raw string, which has no escapes.
+    """
+    position, start, quote = 0, 0, ""
+    while position < len(line):
+        if not quote and line[position] in "\"'":
+            start, quote = position, line[position]
+            if line.startswith(quote * 3, position):
+                quote *= 3
+            position += len(quote)
+        elif quote and line.startswith(quote, position):
+            position += len(quote)
+            quote = ""
+        else:
+            position += 2 if quote and line[position] == "\\" else 1
+    return "" if _RAW_PREFIX.search(line[:start]) else quote

@@ -1,0 +1,147 @@
+"""What reading a file of problems finds that a reader of the score has to know, as caveats.
+
+These are keys that look like tests or input and are not read, cells that a spreadsheet may have changed, and problems
+that cannot be judged.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from halo_forge.errors import closest, quote
+from halo_forge.problems.files import Record
+from halo_forge.types import Caveat, Problem, TestStyle
+
+if TYPE_CHECKING:
+    from halo_forge.problems.base import Format
+
+MAX_LISTED_KEYS = 8  # a note lists at most this many ignored keys
+_MIN_SIMILARITY = 0.8  # similarity, from 0 to 1, at which a key counts as a misspelling of a known key
+_MAX_FAULTS = 3  # a caveat quotes the faults of at most this many problems
+
+_WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
+_TESTS = r"(unit|py)?tests?|(test)?cases|testcase|assert(s|ions?)?|expected|checker|interactor"
+_INPUT = r"inputs?|stdin|args|arguments"
+# ``hidden_tests`` and ``test_code`` hold tests, while ``num_tests`` and ``test_type`` describe them.
+_ABOUT = r"(?!(n|num|number|count|total|is|has|max|min|passed|failed) )(\w+ )*"
+_CONTENT = r"( (case|code|list|data|suite|script|files?|text|outputs?|results?|answers?|stdout|values?))?"
+_LIKE_TESTS = re.compile(f"{_ABOUT}({_TESTS}){_CONTENT}")
+_LIKE_INPUT = re.compile(f"{_ABOUT}({_INPUT}){_CONTENT}")
+_REFORMATTED = re.compile(r"-?[0-9]([.,][0-9]+)?E[+-][0-9]{2,3}|TRUE|FALSE")
+_DECIMAL_COMMA = re.compile(r"-?[0-9]+,[0-9]+")
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """Something that problems have. `what` continues "2 problems have"; the rest is as in `Caveat`."""
+
+    kind: str
+    what: str
+    advice: str
+    ids: frozenset[str] = frozenset()
+
+
+def caveats_of(findings: Sequence[Finding], problems: Sequence[Problem]) -> tuple[Caveat, ...]:
+    """The caveats that concern `problems`."""
+    caveats = []
+    for finding in findings:
+        if count := sum(problem.id in finding.ids for problem in problems):
+            what = f"{_problems(count, 'has', 'have')} {finding.what}"
+            caveats.append(Caveat(finding.kind, what, finding.advice, count))
+    if faults := [problem.fault for problem in problems if problem.fault is not None]:
+        more = f"; and {len(faults) - _MAX_FAULTS} more" if len(faults) > _MAX_FAULTS else ""
+        what = f"{_problems(len(faults), 'is', 'are')} not judged, and in no rate: {'; '.join(faults[:_MAX_FAULTS])}"
+        caveats.append(Caveat("unjudgeable", what + more, problems=len(faults)))
+    return tuple(caveats)
+
+
+def _problems(count: int, one: str, several: str) -> str:
+    return f"1 problem {one}" if count == 1 else f"{count} problems {several}"
+
+
+def is_like_tests(key: str) -> bool:
+    """Whether the name of a key suggests that it holds tests."""
+    return _LIKE_TESTS.fullmatch(_words(key)) is not None
+
+
+def _words(key: str) -> str:
+    return " ".join(_WORD.findall(key[:100])).lower()
+
+
+class Findings:
+    """Collects the findings and the notes of a file, record by record."""
+
+    def __init__(self, form: Format) -> None:
+        self._form = form
+        self._known = form.keys | form.remarks.keys()
+        self._similar: dict[str, str | None] = {}
+        self._ignored: set[str] = set()
+        self._remarked: set[str] = set()
+        self._ids: defaultdict[Finding, set[str]] = defaultdict(set)
+
+    def add(self, record: Record, problem: Problem) -> None:
+        """Look at a record, and at the problem that was made of it."""
+        data = record.data
+        self._remarked.update(key for key in self._form.remarks if data.get(key))
+        for key in data.keys() - self._known - self._form.renamed(data).keys():
+            self._ignored.add(key)
+            if data[key] not in (None, "", [], {}) and (finding := self._unread(key, record, problem)) is not None:
+                self._ids[finding].add(problem.id)
+        if record.is_text:
+            for finding in _changed_cells(record):
+                self._ids[finding].add(problem.id)
+
+    def _unread(self, key: str, record: Record, problem: Problem) -> Finding | None:
+        """The finding about a key that is not read; ``None`` if it has no bearing on the score."""
+        meant, untested = self.similar(key), problem.test_style is TestStyle.COMPILE
+        what = f"the {'column' if record.is_text else 'key'} {quote(key)}, which is not read"
+        if meant is not None and record.data.get(meant) is None:
+            if meant in self._form.tests and untested:
+                what += ", and no tests: every answer that compiles passes"
+                return Finding("unread_key", what, f"{quote(meant)} was probably meant")
+            if meant not in self._form.tests or key not in self._form.other_names:
+                return Finding("unread_key", what, f"{quote(meant)} was probably meant")
+        if isinstance(record.data[key], bool):
+            return None
+        if is_like_tests(key):
+            what += ", and no tests: every answer that compiles passes" if untested else ""
+            return Finding("unread_key", what, "if it holds tests, move them to a key that is read (docs/formats.md)")
+        if _LIKE_INPUT.fullmatch(_words(key)):
+            return Finding("unread_key", what, "if it is the program's input, call it 'stdin' (docs/formats.md)")
+        return None
+
+    def similar(self, key: str) -> str | None:
+        """The known key that `key` probably stands for, or ``None``."""
+        if key not in self._similar:
+            meant = self._form.other_names.get(key)
+            self._similar[key] = meant or closest(key, sorted(self._known), cutoff=_MIN_SIMILARITY)
+        return self._similar[key]
+
+    def found(self) -> tuple[Finding, ...]:
+        """All findings, with the problems that have them."""
+        ordered = sorted(self._ids.items(), key=lambda item: item[0].what)
+        return tuple(Finding(one.kind, one.what, one.advice, frozenset(ids)) for one, ids in ordered)
+
+    def notes(self) -> tuple[str, ...]:
+        """The format's remarks that apply, and a list of the ignored keys, each with the key that may be meant."""
+        remarks = tuple(remark for key, remark in self._form.remarks.items() if key in self._remarked)
+        listed = [
+            quote(key) + ("" if (similar := self.similar(key)) is None else f" (did you mean {quote(similar)}?)")
+            for key in sorted(self._ignored)[:MAX_LISTED_KEYS]
+        ]
+        if len(self._ignored) > MAX_LISTED_KEYS:
+            listed.append(f"and {len(self._ignored) - MAX_LISTED_KEYS} more")
+        return (*remarks, f"keys that are not read: {', '.join(listed)}") if listed else remarks
+
+
+def _changed_cells(record: Record) -> Iterator[Finding]:
+    """Findings about inputs and expected outputs that look as if a spreadsheet had rewritten them."""
+    for key in ("stdin", "input", "expected_output"):
+        text = record.data.get(key, "")
+        if _REFORMATTED.fullmatch(text) or (record.has_decimal_commas and _DECIMAL_COMMA.fullmatch(text)):
+            what = f"a value in {key!r} as spreadsheets rewrite them (2,5 for 2.5, 1E+12, TRUE), which is used as it is"
+            yield Finding("changed_cell", what, "if that was not meant, format the column as text and type it again")
