@@ -6,7 +6,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check
 
-.PHONY: demo test test-fast engines check format nightly clean
+.PHONY: demo test test-fast engines test-engines test-python check format nightly clean
 
 # Small enough for a first table within three minutes on two busy cores, installation included.
 demo: $(VENV)/installed
@@ -28,6 +28,16 @@ test-fast: $(VENV)/installed-dev
 	$(PYTEST) -m "not slow and not nightly" tests/unit tests/golden/test_*golden.py tests/golden/test_extract.py
 
 engines: $(VENV)/installed-engines
+
+# After `make test`: the tests that it skipped, now with the engines.
+test-engines: $(VENV)/installed-engines
+	$(PYTEST) --skipped
+
+# Whether programs are judged rightly by another build of Python: make test-python PYTHON=… VENV=…
+test-python: $(VENV)/installed
+	@$(PIP) install -qq --constraint constraints.txt hypothesis pytest pytest-timeout
+	$(BIN)/halo-forge doctor
+	$(BIN)/pytest tests/golden/test_verdicts.py -k "python or bash"
 
 # Verdicts are the same without what makes judging quicker.
 nightly: $(VENV)/installed-dev

@@ -87,6 +87,7 @@ def opener(request: pytest.FixtureRequest, engine: str) -> Iterator[Opener]:
         return OpenAISampler(address, settings, key=LLAMA_KEY)
 
     def transformers(settings: SamplingSettings) -> Sampler:
+        pytest.importorskip("torch", reason="engine transformers is not installed (torch)")
         from halo_forge.models.transformers.sampler import TransformersSampler
 
         return TransformersSampler(model("directory", settings), settings, LONGEST_PROMPT, slots=16)
