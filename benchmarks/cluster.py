@@ -157,7 +157,7 @@ def main() -> None:
         print(cost_row(clock, costs))
     for count, (local, spread_mb) in zip(options.many, peaks, strict=True):
         print(f"| memory of the run's process, {count} samples | {local:.0f} MB | {spread_mb:.0f} MB |")
-    print(f"\nAfter SIGINT, SIGTERM or SIGKILL of the run, its judges are gone within {gone_s:.1f} s; the goal is 2 s.")
+    print(f"\nAfter SIGINT, SIGTERM or SIGKILL of the run, its judges are gone within {gone_s:.1f} s.")
 
 
 if __name__ == "__main__":

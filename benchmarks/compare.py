@@ -35,7 +35,7 @@ def main() -> int:
     print(
         f"`python benchmarks/compare.py`: {options.results} results of {options.problems} problems with "
         f"{options.samples} samples each, pass@{options.k}, the whole process: "
-        f"{min(seconds):.1f} s (at most {max(seconds):.1f} s of {options.repeat}); the goal is {GOAL_S:.0f} s."
+        f"{min(seconds):.1f} s (at most {max(seconds):.1f} s of {options.repeat})."
     )
     return int(min(seconds) > GOAL_S)
 

@@ -42,7 +42,6 @@ from halo_forge.verifiers.toolchain import Tool, version_of
 from halo_forge.verifiers.verdict import judge
 
 PROGRAMS, WORKERS, BROKEN_EVERY = 120, 2, 5
-GOALS = {Language.CPP: (3.0, 2.0), Language.C: (1.0, 1.0)}  # cached, from an empty cache
 BLOCKS = {
     Language.CPP: (
         "bits/stdc++.h", "iostream string", "iostream vector string algorithm",
@@ -203,7 +202,7 @@ def spread(values: Sequence[float], digits: int = 2) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--language", type=Language, choices=list(GOALS), default=Language.CPP)
+    parser.add_argument("--language", type=Language, choices=[Language.CPP, Language.C], default=Language.CPP)
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
     language, load = options.language, os.getloadavg()[0]
@@ -243,17 +242,15 @@ def report(
           f"`python benchmarks/cpp.py --language {language} --rounds {len(rounds)}`: {PROGRAMS} programs, five blocks "
           f"of includes, {PROGRAMS // BROKEN_EVERY} that do not compile, {WORKERS} workers. "
           f"**{differing} verdicts differ.** Medians (least to most of {len(rounds)} rounds).\n")  # fmt: skip
-    print("| | elapsed, s | of the pool's | processor time, s | of the pool's | goal |\n|---|---|---|---|---|---|")
+    print("| | elapsed, s | of the pool's | processor time, s | of the pool's |\n|---|---|---|---|---|")
     print(f"| {compiler} pool, no sandbox | {spread([t.wall for t in plain], 1)} | 1 | "
-          f"{spread([t.cpu for t in plain], 1)} | 1 | |")  # fmt: skip
-    for column, (name, goal) in enumerate(
-        zip(("blocks cached", "from an empty cache"), GOALS[language], strict=True), 1
-    ):
+          f"{spread([t.cpu for t in plain], 1)} | 1 |")  # fmt: skip
+    for column, name in enumerate(("blocks cached", "from an empty cache"), 1):
         turns = [each[column] for each in rounds]
         walls = [p.wall / t.wall for p, t in zip(plain, turns, strict=True)]
         cpus = [p.cpu / t.cpu for p, t in zip(plain, turns, strict=True)]
         print(f"| halo-forge, {name} | {spread([t.wall for t in turns], 1)} | {spread(walls)}x | "
-              f"{spread([t.cpu for t in turns], 1)} | {spread(cpus)}x | {goal:g}x |")  # fmt: skip
+              f"{spread([t.cpu for t in turns], 1)} | {spread(cpus)}x |")  # fmt: skip
     compiling = statistics.median(compiling for compiling, _ in meters) / PROGRAMS * 1000
     running = statistics.median(running for _, running in meters) / PROGRAMS * 1000
     whole = statistics.median(turns[1].cpu for turns in rounds) / PROGRAMS * 1000

@@ -68,7 +68,7 @@ def main() -> int:
     print("## What hardware metrics cost\n")
     print(f"{measured_on(os.getloadavg()[0])}\n")
     print(f"`python benchmarks/hardware.py`: processor time of the sampler's thread over {seconds:.0f} s, keeping what")
-    print(f"it measured included; the goal is under {MOST_PCT:g}% of one processor.\n")
+    print("it measured included.\n")
     print("| beside | % of one processor | looks a minute |\n|---|---|---|")
     worst = 0.0
     for processes, threads in ((0, 0), (64, 64), (1000, 500)):

@@ -52,9 +52,9 @@ def main() -> int:
     print(f"{measured_on(load)}\n")
     print(
         f"`python benchmarks/html_report.py`: {164 * options.samples} samples. "
-        f"Written, the whole process: {min(whole):.1f} s (at most {max(whole):.1f} s of {options.repeat}; "
-        f"the goal is {WRITE_GOAL_S:.0f} s), {size / 1e6:.1f} MB; "
-        f"opened in Chromium: {min(opened):.2f} s (at most {max(opened):.2f} s; the goal is {OPEN_GOAL_S:.0f} s). "
+        f"Written, the whole process: {min(whole):.1f} s (at most {max(whole):.1f} s of {options.repeat}), "
+        f"{size / 1e6:.1f} MB; "
+        f"opened in Chromium: {min(opened):.2f} s (at most {max(opened):.2f} s). "
         f"Two results side by side: {both:.1f} s."
     )
     return int(min(whole) > WRITE_GOAL_S or min(opened) > OPEN_GOAL_S)

@@ -139,7 +139,7 @@ def main() -> None:
             print(f"| {callers} | {' | '.join(cells)} |", flush=True)
         batch = [(str(problem.solution), problem) for problem in itertools.islice(problems, BATCH)]
         lag_ms = max(asyncio.run(longest_lag_ms(judge, batch)) for _ in range(options.rounds))
-        print(f"\nDuring `abatch` of {BATCH} answers the event loop lags by {lag_ms:.0f} ms at most; the goal is 50.")
+        print(f"\nDuring `abatch` of {BATCH} answers the event loop lags by {lag_ms:.0f} ms at most.")
 
 
 if __name__ == "__main__":

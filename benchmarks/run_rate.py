@@ -28,8 +28,6 @@ from halo_forge.models.base import GenerationRequest, SamplingSettings
 from halo_forge.models.registry import EngineRequest, find_model, open_sampler
 from halo_forge.problems import load_problems
 
-GOAL = 0.95
-
 
 def alone(options: argparse.Namespace, seed: int) -> float:
     """Tokens per second of the engine by itself."""
@@ -77,7 +75,7 @@ def main() -> None:
     print("| engine alone, tokens/s | benchmark run, tokens/s | ratio | whole command |\n|---|---|---|---|")
     for (engine, run, wall), ratio in zip(rows, ratios, strict=True):
         print(f"| {engine:.0f} | {run:.0f} | {ratio:.3f} | {wall:.0f} s |")
-    print(f"\nMedian ratio {statistics.median(ratios):.3f}; the goal is {GOAL}.")
+    print(f"\nMedian ratio {statistics.median(ratios):.3f}.")
 
 
 if __name__ == "__main__":

@@ -31,7 +31,6 @@ from halo_forge.judge.client import default_workers
 from halo_forge.metrics import g_pass_at_k, mean_of, mean_pass_at_k, mean_rate, pass_hat_k
 
 METRICS_SAMPLES = 1_000_000
-MOST_MB, MOST_RESUME_S, MOST_METRICS_S = 300, 2.0, 2.0
 LEFT = 1_000  # samples that the stopped run has not judged
 RESUMES = 5  # one alone varies by a third on a shared machine
 LOOK_S = 0.005
@@ -209,9 +208,9 @@ def main() -> None:
     print(f"\n## {total} samples\n\n{date.today()} · {default_workers()} processors · Linux {platform.release()} · "
           f"Python {platform.python_version()} · halo-forge {__version__} · load average when it began {load:.1f}\n\n"
           f"`python benchmarks/scale.py --problems {options.problems} --samples {options.samples}`. Memory is the "
-          f"largest resident size of the command's own process; the goal is {MOST_MB} MB. Going on is from the start "
-          f"of the command, with {total - LEFT} samples judged, to the first new verdict; the goal is "
-          f"{MOST_RESUME_S:g} s. It is the median (least to most) of {RESUMES} times.\n")  # fmt: skip
+          f"largest resident size of the command's own process. Going on is from the start "
+          f"of the command, with {total - LEFT} samples judged, to the first new verdict. "
+          f"It is the median (least to most) of {RESUMES} times.\n")  # fmt: skip
     print("| programs | whole run, s | samples/s | peak memory, MB | going on, s | processor, s | peak memory, MB |")
     print("|---|---|---|---|---|---|---|")
     for words, whole, resumed in rows:
@@ -223,7 +222,7 @@ def main() -> None:
     seconds = {problems: metrics_s(problems) for problems in (1_000, 100_000, 1_000_000)}
     listed = ", ".join(f"{taken:.2f} s of {problems} problems" for problems, taken in seconds.items())
     print(f"\nMetrics (pass@k, pass^k and G-Pass@k for k = 1, 10, 100, and a rate, with their intervals) of "
-          f"{METRICS_SAMPLES} samples: {listed}; the goal is {MOST_METRICS_S:g} s.")  # fmt: skip
+          f"{METRICS_SAMPLES} samples: {listed}.")  # fmt: skip
 
 
 if __name__ == "__main__":
