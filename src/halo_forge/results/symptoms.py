@@ -11,13 +11,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from halo_forge.languages import NAMES
 from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
-from halo_forge.verifiers.extract import is_only_reasoning
+from halo_forge.verifiers.extract import is_only_reasoning, labelled_language
 
 _Key = TypeVar("_Key")
 _MISSING_MODULE = re.compile(r"^(?:.*: )?ModuleNotFoundError: No module named '([^'.]+)'", re.MULTILINE)
-_FENCE_TAG = re.compile(r"^[ \t]*+`{3,}+([\w+#]++)", re.MULTILINE)
 # Interpreters notice a foreign program only when they run it.
 _OF_ANOTHER_LANGUAGE = (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.RUNTIME_ERROR)
 
@@ -99,10 +97,8 @@ def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Langu
     """The language of an answer that failed because it is not in the problem's."""
     if sample.form is not SampleForm.SOLUTION or verdict.outcome not in _OF_ANOTHER_LANGUAGE:
         return None
-    tagged = [NAMES[tag] for tag in map(str.lower, _FENCE_TAG.findall(sample.text)) if tag in NAMES]
-    if any(language in (problem.language, problem.language.about.close_to) for language in tagged):
-        return None
-    return next((language for language in tagged if language is not Language.BASH), None)  # shows how to run it
+    language = labelled_language(sample.text, problem.language)
+    return None if language in (problem.language, problem.language.about.close_to) else language
 
 
 def most_first(groups: Mapping[_Key, Affected]) -> list[tuple[_Key, Affected]]:
