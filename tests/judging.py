@@ -101,7 +101,7 @@ def missing_tools(language: Language, verifier: str = "auto") -> list[str]:
     """The commands that judging a language needs and that are not on PATH."""
     known = [TOOLCHAINS[verifier]] if verifier in TOOLCHAINS else list(TOOLCHAINS.values())
     specs = [spec for family in known for spec in family if spec.language is language]
-    return [tool.name for spec in specs[:1] for tool in spec.tools if shutil.which(tool.name) is None]
+    return [tool.name for spec in specs[:1] for tool in spec.installed().tools if shutil.which(tool.name) is None]
 
 
 def source_beside(description: Path) -> Path:

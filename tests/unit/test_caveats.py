@@ -113,3 +113,28 @@ def test_a_result_that_lists_no_caveats_has_those_of_its_other_keys() -> None:
     found = caveats_of(Result.model_validate(stored))
     assert [(one.kind, one.samples) for one in found] == [("other", None), ("not_judged", 2), ("missing_package", 3)]
     assert str(found[0]) == "A key is odd."
+
+
+def test_passes_without_an_end_of_thinking_may_be_drafts() -> None:
+    ended = judged(PROBLEMS[0], 0, text="Hm.</think>int main() {}")
+    cut = judged(PROBLEMS[0], 1, finish_reason=FinishReason.LENGTH)
+    assert kinds(result([ended, cut])) == [("perhaps_drafts", 1, 1)]
+    assert kinds(result([ended, judged(PROBLEMS[0], 1, finish_reason=FinishReason.STOP)])) == []
+
+
+@pytest.mark.parametrize(("compiler", "expected"), [("mcs", [("old_compiler", 1, 1)]), ("csc", [])])
+def test_what_mcs_refuses_may_be_valid(compiler: str, expected: list[tuple[str, int, int]]) -> None:
+    problem = replace(PROBLEMS[0], language=Language.CSHARP)
+    refused = JudgedSample(Sample("p0", 1, "class A {}"), Verdict("p0", 1, Outcome.COMPILE_ERROR, False), TIMES)
+    run = {**RUN, "tools": {compiler: "1"}}
+    assert (
+        kinds(summarize(ProblemSet("p", "here", (problem,)), [judged(problem, 0), refused], (1,), run, 2)) == expected
+    )
+
+
+def test_a_comparison_that_differs_from_the_original_is_named() -> None:
+    problems = [
+        Problem("list", "p", Language.CSHARP, tests="Debug.Assert(F().Equals((new List<long>())));"),
+        Problem("text", "p", Language.CSHARP, tests='Debug.Assert(F().Equals(("a")));'),
+    ]
+    assert kinds(result(all_right(problems), problems)) == [("compared_by_content", 1, 2)]

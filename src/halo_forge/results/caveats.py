@@ -10,10 +10,12 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from halo_forge.errors import quote
+from halo_forge.languages import Language
 from halo_forge.problems.base import ProblemSet
 from halo_forge.result import Result
 from halo_forge.results.symptoms import Affected, Symptoms, most_first
 from halo_forge.types import Anomaly, Caveat, Problem, TestStyle
+from halo_forge.verifiers.languages.csharp import compares_references
 
 _NAMED = 3  # problems, modules or languages that are named at most; models also invent modules
 
@@ -139,6 +141,17 @@ def _only_reasoning(run: _Run) -> Iterator[Caveat]:
         yield Caveat("only_reasoning", what, advice, len(run.symptoms.only_reasoning.problems) or None, samples)
 
 
+def _perhaps_drafts(run: _Run) -> Iterator[Caveat]:
+    """If a chat template opens the thinking, a text that is cut off within it looks like an answer."""
+    found = run.symptoms.passed_without_thinking
+    if found.samples and run.symptoms.thinking_opened.samples:
+        what = (
+            f"{run.share(found)} passed without a </think>, while {run.symptoms.thinking_opened.samples} have one and "
+            "no <think>; if they were cut off while thinking, a draft passed"
+        )
+        yield _on_samples("perhaps_drafts", found, what, "put the <think> of the chat template before every text")
+
+
 def _cut_off(run: _Run) -> Iterator[Caveat]:
     if (found := run.symptoms.cut_off).samples:
         what = f"{run.share(found)} failed after being cut off at the token limit"
@@ -184,6 +197,31 @@ def _missing_package(run: _Run) -> Iterator[Caveat]:
         yield Caveat("missing_package", what, advice, None if found is None else len(found.problems), samples)
 
 
+def _old_compiler(run: _Run) -> Iterator[Caveat]:
+    counts = run.result.problems or {}
+    of_csharp = (counts[problem.id] for problem in run.problems if problem.language is Language.CSHARP)
+    refused = [
+        found.n - found.compiled for found in of_csharp if found.compiled is not None and found.compiled < found.n
+    ]
+    if refused and run.result.setting("tools", "mcs") is not None:
+        what = (
+            f"{_count(sum(refused), 'C# sample')} did not compile with mcs, which also refuses valid C# 7 (local "
+            "functions, swaps by tuples, patterns in a switch)"
+        )
+        advice = "put Roslyn's csc on the PATH (conda-forge's mono has it), and judge them again"
+        yield Caveat("old_compiler", what, advice, len(refused), sum(refused))
+
+
+def _compared_by_content(run: _Run) -> Iterator[Caveat]:
+    changed = [p for p in run.problems if p.language is Language.CSHARP and compares_references(p.tests or "")]
+    if changed:
+        what = (
+            f"the C# tests of {len(changed)} of {_count(len(run.problems), 'problem')} compare collections by "
+            "reference, so that no answer passes in MultiPL-E's original harness; here their content is compared"
+        )
+        yield run.on_problems("compared_by_content", changed, what, "expect a higher score than published ones")
+
+
 def _setting_refused(run: _Run) -> Iterator[Caveat]:
     if isinstance(omitted := run.result.setting("model", "omitted_settings"), list | tuple) and omitted:
         what = f"left out, because the server refuses it: {', '.join(map(str, omitted))}"
@@ -215,10 +253,13 @@ _KINDS: tuple[Callable[[_Run], Iterator[Caveat]], ...] = (
     _thought_anyway,
     _filtered,
     _only_reasoning,
+    _perhaps_drafts,
     _cut_off,
     _identical_samples,
     _other_language,
     _missing_package,
+    _old_compiler,
+    _compared_by_content,
     _setting_refused,
     _common_failure,
 )

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TypeVar
 
+from halo_forge.thinking import THINK
 from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.verifiers.extract import is_only_reasoning, labelled_language
 
@@ -42,6 +43,10 @@ class Symptoms:
     filtered: Affected = field(default_factory=Affected)
     only_reasoning: Affected = field(default_factory=Affected)
     cut_off: Affected = field(default_factory=Affected)
+    thinking_opened: Affected = field(default_factory=Affected)
+    """the text ends thinking that it does not begin, so the chat template did"""
+    passed_without_thinking: Affected = field(default_factory=Affected)
+    """and may have been cut off"""
     other_languages: dict[tuple[Language, Language], Affected] = field(default_factory=lambda: defaultdict(Affected))
     """by the language of the problem and that of the answer"""
     missing_modules: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))
@@ -58,6 +63,11 @@ class Symptoms:
             self.not_judged.add(sample)
             return
         self._add_reply(sample)
+        if THINK.start not in sample.text:
+            if THINK.end in sample.text:
+                self.thinking_opened.add(sample)
+            elif verdict.passed and sample.finish_reason is not FinishReason.STOP:
+                self.passed_without_thinking.add(sample)
         text = hash(sample.text) if sample.text else None
         if self._texts.setdefault(problem.id, text) != text:
             self._texts[problem.id] = None

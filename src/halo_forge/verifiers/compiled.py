@@ -80,7 +80,7 @@ class CompiledVerifier:
     def prepare(self, languages: frozenset[Language]) -> dict[str, str]:
         versions: dict[str, str] = {}
         for language in sorted(languages & self.languages):
-            spec = self.specs[language]
+            spec = self.specs[language].installed()
             toolchain = self._toolchains[language] = self._with_warm_files(Toolchain.find(spec))
             self._self_test(spec)
             cache = HeaderCache.of(toolchain, self._compile_command(toolchain, spec.names_for(""), {}), self.context)

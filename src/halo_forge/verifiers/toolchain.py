@@ -88,6 +88,7 @@ class CompiledLanguage:
         stack_mb: see `ResourceLimits`; ``None`` means most of the memory.
         non_heap_mb: how much of the memory limit the runtime needs outside the heap.
         read_only: glob patterns, relative to /etc, of directories that the tools need.
+        preferred: a better toolchain, which is used instead if its compiler is installed.
     """
 
     language: Language
@@ -109,10 +110,19 @@ class CompiledLanguage:
     stack_mb: int | None = None
     non_heap_mb: int = 0
     read_only: tuple[str, ...] = ()
+    preferred: CompiledLanguage | None = None
 
     @property
     def compiler(self) -> str:
         return self.tools[0].name
+
+    def installed(self) -> CompiledLanguage:
+        """The `preferred` toolchain if this machine has its compiler, or else this one."""
+        if self.preferred is not None:
+            with suppress(ToolchainError):
+                find_tool(self.preferred.tools[0])
+                return self.preferred
+        return self
 
     def names_for(self, source: str) -> Names:
         return Names(self.names) if isinstance(self.names, str) else self.names(source)
@@ -168,7 +178,7 @@ def installed_tools(specs: Iterable[CompiledLanguage]) -> tuple[tuple[Path, ...]
     read_only: list[Path] = []
     path = PATH.split(":")
     for spec in specs:
-        for tool in spec.tools:
+        for tool in dict.fromkeys((*spec.installed().tools, *spec.tools)):
             with suppress(ToolchainError, OSError, subprocess.SubprocessError):
                 found = find_tool(tool)
                 read_only += _directories(spec, [found])

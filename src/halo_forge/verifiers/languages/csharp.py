@@ -1,8 +1,10 @@
-"""C#, with Mono."""
+"""C#, run by Mono. Roslyn (csc) compiles it if it is installed, and else Mono's mcs, which lacks parts of C# 7."""
 
 import re
 from dataclasses import replace
+from pathlib import Path
 
+from halo_forge.errors import ToolchainError
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Names, Parts, Program
 from halo_forge.verifiers.joining.braces import CSHARP
@@ -39,39 +41,98 @@ public static class HaloForgeEnd {{
     }}
 }}
 """
+# MultiPL-E's tests call Equals with a new collection. That compares references, so that no answer could pass. It also
+# fails for a right null, and for a tuple with a collection or a nullable number in it.
+_EQUALS_NEW = re.compile(r"\)\.Equals\((?=\(*+(?:new (?:List|Dictionary)<|Tuple\.Create\(|(?:object\)\(*+)?null\b))")
+_COMPARES_COLLECTION = re.compile(r"\)\.Equals\((?:\(*+Tuple\.Create\([^\n]*?|\(*+)new (?:List|Dictionary)<")
+_SAME_CONTENT = """
+static class {same}Class {{
+    public static bool {same}(this object a, object b) {{
+        if (a == null || b == null) return a == b;
+        if (a is string || b is string) return a is string && b.Equals(a);
+        if (IsNumber(a) && IsNumber(b)) {{
+            if (a is float || a is double || b is float || b is double)
+                return System.Convert.ToDouble(a).Equals(System.Convert.ToDouble(b));
+            return System.Convert.ToDecimal(a) == System.Convert.ToDecimal(b);
+        }}
+        if (b is System.Collections.IDictionary y) {{
+            if (!(a is System.Collections.IDictionary x) || x.Count != y.Count) return false;
+            foreach (object key in y.Keys) if (!x.Contains(key) || !{same}(x[key], y[key])) return false;
+            return true;
+        }}
+        if (b is System.Collections.IList wanted) {{
+            if (!(a is System.Collections.IList got) || got.Count != wanted.Count) return false;
+            for (int i = 0; i < wanted.Count; i++) if (!{same}(got[i], wanted[i])) return false;
+            return true;
+        }}
+        if (b is System.Runtime.CompilerServices.ITuple two) {{
+            if (!(a is System.Runtime.CompilerServices.ITuple one) || one.Length != two.Length) return false;
+            for (int i = 0; i < two.Length; i++) if (!{same}(one[i], two[i])) return false;
+            return true;
+        }}
+        return b.Equals(a);
+    }}
+    static bool IsNumber(object a) {{ return a is decimal || (a.GetType().IsPrimitive && !(a is bool || a is char)); }}
+}}
+"""
+
+
+def compares_references(tests: str) -> bool:
+    """Whether tests, as they are written, compare collections by reference. Here their content is compared."""
+    return _COMPARES_COLLECTION.search(tests) is not None
 
 
 def _join(parts: Parts) -> Program:
     tests = _ASSERTION.sub(
         lambda found: f"global::HaloForgeEnd.{'Fail' if found[1] == 'Fail' else 'Check'}(", parts.tests
     )
+    same = parts.secret_name("Same")  # an answer could otherwise declare a method that takes precedence
+    tests, comparisons = _EQUALS_NEW.subn(f").{same}(", tests)
     source, main, header = join_classes(replace(parts, tests=tests), _SYNTAX)
     call = f"{main}()" if re.search(r"\(\s*\)", header) else f"{main}(args)"
     if re.search(r"\bint\b", header):
         call = f"int status = {call}; if (status != 0) return status"
     end = _END.format(call=call, marker=parts.marker)
+    if comparisons:
+        end += _SAME_CONTENT.format(same=same)
     return Program(source + end + compare_net_objects(source), Names("main.cs"))
 
 
-_COMPILE = ("{mcs}", "{flags}", "-r:System.Numerics.dll", "-out:program.exe")
+def _roslyn(csc: Path) -> Path:
+    """The script that starts Roslyn on Mono. CHICKEN Scheme's compiler is called csc too."""
+    with csc.open("rb") as script:
+        if b"csc.exe" not in script.read(4096):
+            raise ToolchainError(f"{csc} is not Mono's C# compiler")
+    return csc.resolve()
 
-MONO = CompiledLanguage(
-    language=Language.CSHARP,
-    names="main.cs",
-    tools=(Tool("mcs", "apt install mono-mcs"), Tool("mono", "apt install mono-runtime")),
-    compile=(*_COMPILE, "{source}"),
-    flags=("-optimize+", "-warn:0"),
-    product="program.exe",
-    run=("{mono}", "program.exe"),
-    self_test='class Program { static void Main() { System.Console.WriteLine("ready"); } }\n',
-    tests=JoinedTests(
-        _join, re.compile(rb"halo-forge: assertion failed"), compile=(*_COMPILE, "-main:HaloForgeEnd", "{source}")
-    ),
-    run_env={"MONO_GC_PARAMS": "max-heap-size={heap_mb}m"},  # otherwise Mono crashes at the limit with exit status 0
-    address_space=False,
-    stack_mb=64,  # Mono prints every frame after endless recursion, which takes seconds with a larger stack
-    non_heap_mb=48,
-    read_only=("mono",),
+
+def _compiled_by(compiler: Tool, *options: str) -> CompiledLanguage:
+    command = (f"{{{compiler.name}}}", "{flags}", *options, "-r:System.Numerics.dll", "-out:program.exe")
+    return CompiledLanguage(
+        language=Language.CSHARP,
+        names="main.cs",
+        tools=(compiler, Tool("mono", "apt install mono-runtime")),
+        compile=(*command, "{source}"),
+        flags=("-optimize+", "-warn:0"),
+        product="program.exe",
+        run=("{mono}", "program.exe"),
+        self_test='class Program { static void Main() { System.Console.WriteLine("ready"); } }\n',
+        tests=JoinedTests(
+            _join, re.compile(rb"halo-forge: assertion failed"), compile=(*command, "-main:HaloForgeEnd", "{source}")
+        ),
+        run_env={"MONO_GC_PARAMS": "max-heap-size={heap_mb}m"},  # otherwise Mono crashes at the limit with status 0
+        address_space=False,
+        stack_mb=64,  # Mono prints every frame after endless recursion, which takes seconds with a larger stack
+        non_heap_mb=48,
+        read_only=("mono",),
+    )
+
+
+# The libraries that mcs refers to by default. Roslyn's own default is to load forty.
+_LIBRARIES = tuple(f"-r:{name}.dll" for name in ("System", "System.Core", "System.Xml", "Microsoft.CSharp"))
+ROSLYN = _compiled_by(
+    Tool("csc", "conda install -c conda-forge mono", ("-version",), _roslyn), "-nologo", "-noconfig", *_LIBRARIES
 )
+MONO = replace(_compiled_by(Tool("mcs", "apt install mono-mcs")), preferred=ROSLYN)
 
 TOOLCHAINS = {"mono": MONO}
