@@ -130,6 +130,12 @@ def test_numbers(expected: str, actual: bytes, tolerance: float, *, same: bool) 
         ("[-1.0]", b"[-1]"),
         ("[[1.0],[-inf,nan]]", b"[[1],[-Infinity,NaN]]"),
         ("1,000", b"1,000"),
+        ("(1.5+2j)", b"(1.5000000001+1.9999999999j)"),
+        ("z=-0.5-1e-3i,", b"z=-0.50-0.001i,"),
+        ("[(1+0j), 1j]", b"[(1-1.2e-16j), (6.1e-17+1j)]"),
+        ("1.0 + 0.0im", b"1 - 1e-12im"),
+        ("(1+2i) 3", b"(1.0+2.0i) 3.0"),
+        ("[(nan+infj)]", b"[(NaN+Infj)]"),
     ],
 )
 def test_numbers_inside_words(expected: str, actual: bytes) -> None:
@@ -170,6 +176,14 @@ def test_numbers_inside_words(expected: str, actual: bytes) -> None:
         ("a/1.5", b"a/1.50"),
         ("info", b"Info"),
         ("[nano]", b"[NaNo]"),
+        ("(1.5+2j)", b"(1.5-2j)"),
+        ("(1.5+2j)", b"(1.6+2j)"),
+        ("(1.5+2j)", b"(2+1.5j)"),
+        ("1.5+2j", b"1.5+2i"),
+        ("1.5+2i", b"1.5 + 2i"),
+        ("1.5+2i", b"(1.5+2i)"),
+        ("2j", b"(1+2j)"),
+        ("1-2in", b"1.0-2in"),
     ],
 )
 def test_what_only_looks_like_a_number_is_text(expected: str, actual: bytes) -> None:

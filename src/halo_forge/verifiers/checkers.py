@@ -3,7 +3,7 @@
 `Match.NUMERIC` also finds numbers inside a word: ``[0.5,``, ``area=1.5`` and ``3.0cm`` contain one each. Such a number
 starts the word or follows a bracket or a sign such as ``=``. After it comes a bracket, a sign, a unit or the end of the
 word. Names (``x1``), versions (``v1.10``), dates, times, ranges (``1-2``) and hexadecimal numbers are therefore text,
-which must be equal.
+which must be equal. The parts of a complex number (``1.5-2e-3j``, ``1 + 2i``) are compared one by one.
 """
 
 from __future__ import annotations
@@ -42,6 +42,13 @@ _NUMBER_IN_WORD = re.compile(
     """,
     re.VERBOSE,
 )  # fmt: skip
+_PART = rb"(?>(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)" + _EXPONENT + rb"|(?i:nan|inf))"
+# Python puts brackets around a complex number only if it has a real part.
+_COMPLEX = re.compile(
+    rb"(?<![^][(){}<>=:,;|\s])(?P<bracket>\()?"
+    rb"(?:(?P<real>[+-]?%b)(?P<gap> ?)(?=[+-]))?(?P<sign>[+-]?)(?(real)(?P=gap))(?P<imaginary>%b)"
+    rb"(?P<unit>\*?(?:im|[ijIJ]))(?(bracket)\))(?![\w+-]|\.\w)" % (_PART, _PART)
+)
 
 Equal = Callable[[bytes, bytes], bool]
 
@@ -62,7 +69,7 @@ def difference(expected: str, actual: bytes, comparison: OutputComparison) -> st
             return _first_difference("word", wanted.split(), actual.split(), equal)
         case Match.NUMERIC:
             near = partial(_equal_words, partial(_equal_numbers, equal, Decimal(comparison.tolerance)))
-            return _first_difference("line", _lines(wanted), _lines(actual), near)
+            return _first_difference("line", _lines(wanted), _lines(actual), partial(_equal_with_complex, near))
         case Match.DECIMALS:
             near = partial(_equal_decimals, equal)
             return _first_difference("line", _stripped_lines(wanted), _stripped_lines(actual), near)
@@ -85,6 +92,20 @@ def _first_difference(unit: str, expected: list[bytes], actual: list[bytes], equ
 def _equal_words(equal: Equal, expected: bytes, actual: bytes) -> bool:
     want, got = expected.split(), actual.split()
     return len(want) == len(got) and all(map(equal, want, got))
+
+
+def _equal_with_complex(equal: Equal, expected: bytes, actual: bytes) -> bool:
+    """Whether two lines are equal as they are, or with each complex number written as a pair of numbers."""
+    if equal(expected, actual):
+        return True
+    has_both_parts = any(number["real"] for line in (expected, actual) for number in _COMPLEX.finditer(line))
+    return has_both_parts and equal(_COMPLEX.sub(_as_pair, expected), _COMPLEX.sub(_as_pair, actual))
+
+
+def _as_pair(number: re.Match[bytes]) -> bytes:
+    bracket = b"" if number["unit"] == b"j" else number["bracket"] or b""
+    real, gap = number["real"] or b"0", number["gap"] or b""
+    return b"%b<%b;%b%b%b;%b>" % (bracket, real, gap, number["sign"], number["imaginary"], number["unit"])
 
 
 def _equal_numbers(equal: Equal, tolerance: Decimal, want: bytes, got: bytes) -> bool:
