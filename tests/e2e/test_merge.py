@@ -141,3 +141,14 @@ def test_a_wrong_shard_is_one_line(judged: CommandLine, shard: str) -> None:
     answer = judged(*SCORE, "--shard", shard, "-o", "wrong.json")
     assert answer.status == 2
     assert shard in answer.complaint or "too few for 31 parts" in answer.complaint
+
+
+def test_shards_of_a_random_sample_are_merged_in_its_order(halo: CommandLine) -> None:
+    halo.write("all.jsonl", *({"task_id": f"HumanEval/{number}", "solution": ""} for number in range(164)))
+    score = ("benchmark", "score", "all.jsonl", "-p", "humaneval", "--limit", "4", "--shuffle", "7")
+    for number in (1, 2):
+        assert halo(*score, "--shard", f"{number}/2", "-o", f"shuffled/{number}.json").status == 0
+    answer = halo("benchmark", "merge", "shuffled", "-o", "sample.json")
+    assert answer.status == 0, answer.err
+    expected = [problem.id for problem in load_problems("humaneval", 4, shuffle=7).problems]
+    assert list(halo.json("sample.json")["problems"]) == expected

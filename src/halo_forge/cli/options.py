@@ -91,6 +91,17 @@ Shard = Annotated[
     ),
 ]
 Limit = Annotated[int | None, typer.Option(help="Only the first so many problems.", show_default=False)]
+Since = Annotated[
+    str | None,
+    typer.Option(metavar="DATE", help="Only contests from this day or month on: 2024-08.", show_default=False),
+]
+Until = Annotated[
+    str | None,
+    typer.Option(metavar="DATE", help="Only contests up to the end of this day or month.", show_default=False),
+]
+Shuffle = Annotated[
+    int | None, typer.Option(metavar="SEED", help="Random order, so that --limit takes a sample.", show_default=False)
+]
 Only = Annotated[
     str | None,
     path_option(metavar="FILE", help="Only the problems whose ids are in it, one a line.", show_default=False),

@@ -43,13 +43,15 @@ class ChosenProblems:
 
 def choose_problems(spec: RunSpec) -> ChosenProblems:
     """The problems that `spec` selects of its set."""
-    problems = load_problems(str(spec.prompts), spec.limit)
+    problems = load_problems(str(spec.prompts), spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle)
     if spec.only is not None:
         problems = problems.only(_ids(str(spec.only)))
     chosen = ChosenProblems(problems, None, {})
     if spec.shard is not None:
         shard = Shard.parse(spec.shard)
         settings = {"number": shard.number, "count": shard.parts, "prompts": spec.prompts, "hash": problems.hash}
+        if spec.shuffle is not None:
+            settings["shuffle"] = spec.shuffle
         chosen = ChosenProblems(problems.shard(*shard), shard, {"shard": settings})
     if spec.harness is not None:
         spec.harness.check(chosen.problems.problems)

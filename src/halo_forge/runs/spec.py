@@ -73,6 +73,9 @@ class ScoreSettings(JudgingSettings):
 
     protocol: Annotated[str | None, parsed_by(lambda name: find_protocol(str(name)).name)] = None
     limit: int | None = None
+    since: str | None = None
+    until: str | None = None
+    shuffle: Annotated[int | None, at_least(0)] = None
     shard: Annotated[str | None, parsed_by(lambda text: str(Shard.parse(text)))] = None
     k: Annotated[Sequence[int] | None, parsed_by(lambda ks: tuple(sorted(ks_as_given(ks))))] = None
     metrics: Annotated[Sequence[str], parsed_by(lambda names: tuple(one.name for one in parse_metrics(names)))] = ()

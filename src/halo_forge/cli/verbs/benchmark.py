@@ -88,6 +88,9 @@ class RunOptions:
     ] = None
     engine_option: options.EngineOption = None
     limit: options.Limit = None
+    since: options.Since = None
+    until: options.Until = None
+    shuffle: options.Shuffle = None
     shard: options.Shard = None
     only: options.Only = None
     n_few_shot: Annotated[int | None, typer.Option(help="Solved examples before each problem.", show_default="0")] = (
@@ -156,6 +159,9 @@ class ScoreOptions:
     workers: options.Workers = None
     cluster: options.Cluster = None
     limit: options.Limit = None
+    since: options.Since = None
+    until: options.Until = None
+    shuffle: options.Shuffle = None
     shard: options.Shard = None
     price_in: options.PriceIn = None
     price_out: options.PriceOut = None
