@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import json
+import os
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 
 from halo_forge.cli.reporting import files_of, write_reports
 from halo_forge.cli.terminal import err, note, out
 from halo_forge.cli.verbs.benchmark import CompareOptions
-from halo_forge.comparison import Comparison, gather, side_by_side
+from halo_forge.comparison import Comparison, Rule, gather, side_by_side
 from halo_forge.errors import StoreError, UserError, quote_path
 from halo_forge.report.comparison_formats import to_csv, to_json, to_latex, to_markdown
-from halo_forge.report.comparison_terminal import render
+from halo_forge.report.comparison_terminal import gate_texts, render
 from halo_forge.result import Result
 from halo_forge.results.result_file import is_comparison
 from halo_forge.runs.fields import ks_as_given, parse_metrics
@@ -23,8 +25,9 @@ from halo_forge.store.lines import encode_document
 _UNBOUNDED = 10_000  # columns
 
 
-def compare_results(options: CompareOptions) -> None:
-    """Compare results, then print the comparison and write the requested files."""
+def compare_results(options: CompareOptions) -> int:
+    """Compare results, print the comparison and write the requested files. Returns the exit status."""
+    rule = Rule.of(options.require, options.margin)
     ks, metrics = ks_as_given(options.k), parse_metrics(options.metrics)
     results, notes = gather(options.results)
     for line in notes:
@@ -35,13 +38,22 @@ def compare_results(options: CompareOptions) -> None:
     page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
     if output is not None and page is not None and output.resolve() == page.resolve():
         raise UserError(f"--output and --html both name {quote_path(str(output))}; give them two files")
-    comparison = side_by_side(results, baseline=options.baseline, ks=ks, metrics=metrics, force=options.force)
+    comparison = side_by_side(
+        results, baseline=options.baseline, ks=ks, metrics=metrics, force=options.force, rule=rule
+    )
     if output is not None:
         write_file(output, encode_document(to_json(comparison)))
-    _print(comparison, "json" if options.output == "-" else options.format_)
+    try:
+        _print(comparison, "json" if options.output == "-" else options.format_)
+    except BrokenPipeError:
+        if rule is None:
+            raise
+        # A reader such as `head` must not turn a failed gate into exit status 0.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     if output is not None:
         note(f"comparison {output}")
     write_reports(comparison, page, folder)
+    return 0 if comparison.gate is None else comparison.gate.outcome.exit_status
 
 
 def _checked_output(output: Path, results: Sequence[Result]) -> Path:
@@ -76,6 +88,10 @@ def _print(comparison: Comparison, output_format: str) -> None:
     else:
         text = {"csv": to_csv, "markdown": to_markdown, "latex": to_latex}[output_format](comparison)
     console.file.write(text)
+    console.file.flush()
+    if not console.is_terminal:  # the output went to a file, so the log would not say why the job failed
+        for outcome in gate_texts(comparison):
+            err().print(outcome, soft_wrap=True)
     for line in comparison.forced:
         err().print("forced: ", end="", style="bold red")
         err().print(line, soft_wrap=True)

@@ -1,12 +1,30 @@
 """Compares results: which is better, by how much, and whether the difference is real.
 
 `compare` is the way in. `checks` finds reasons against a comparison, `statistics` has the tests and intervals, and
-`build` combines them in a `Comparison`. Nothing here prints or writes.
+`build` combines them in a `Comparison`. `gate` has the rules of ``--require``, and `margin` their interval.
+Nothing here prints or writes.
 
 Limits: 5% significance and 95% intervals throughout. Differences within categories are shown but not tested.
 """
 
 from halo_forge.comparison.entry import compare, gather, side_by_side
-from halo_forge.comparison.types import Category, Change, Comparison, Method, Pair, Row
+from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Requirement, Rule
+from halo_forge.comparison.types import Category, Change, Comparison, Direction, Method, Pair, Row
 
-__all__ = ["Category", "Change", "Comparison", "Method", "Pair", "Row", "compare", "gather", "side_by_side"]
+__all__ = [
+    "Candidate",
+    "Category",
+    "Change",
+    "Comparison",
+    "Direction",
+    "Gate",
+    "GateOutcome",
+    "Method",
+    "Pair",
+    "Requirement",
+    "Row",
+    "Rule",
+    "compare",
+    "gather",
+    "side_by_side",
+]

@@ -8,16 +8,18 @@ from dataclasses import replace
 from itertools import combinations
 
 from halo_forge.comparison.checks import common_problems, remarks
+from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.statistics import difference, holm
-from halo_forge.comparison.types import Category, Change, Comparison, Pair, Row
+from halo_forge.comparison.types import Category, Change, Comparison, Direction, Pair, Row
 from halo_forge.errors import quote_path
-from halo_forge.metrics import mean_pass_at_k, mean_rate, rerun_standard_error
+from halo_forge.metrics import mean_pass_at_k, mean_rate, pass_at_k, rerun_standard_error
 from halo_forge.optional_metrics import Metric
 from halo_forge.result import ProblemCount, Result
 from halo_forge.results.caveats import caveats_of
 from halo_forge.types import UNCATEGORIZED, Estimate
 
 _LEVEL = 0.05
+_NEAR_0 = 1e-9  # a bound that only just excludes 0
 
 
 def build_comparison(
@@ -47,6 +49,44 @@ def build_comparison(
         remarks=tuple(remarks(results)),
         forced=tuple(forced),
     )
+
+
+def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
+    """The comparison with the outcome of `rule`. All models share the 5%, in each of `tests` such comparisons."""
+    results = {row.result.name: row.result for row in comparison.rows}
+    names = common_problems(list(results.values()))
+    pairs = [pair for pair in comparison.pairs if pair.b == comparison.baseline]
+    candidates = []
+    for pair in pairs:
+        a, b = results[pair.a].problems, results[pair.b].problems
+        if a is None or b is None or pair.why_not is not None:
+            candidates.append(Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not))
+            continue
+        both = [(a[name], b[name]) for name in names]
+        gaps = [pass_at_k(x.n, x.c, comparison.k) - pass_at_k(y.n, y.c, comparison.k) for x, y in both]
+        samples = min(min(x.n, y.n) for x, y in both)
+        candidates.append(_candidate(pair, gaps, samples, rule, _LEVEL / len(pairs) / tests))
+    return replace(comparison, gate=Gate(rule, tuple(candidates)))
+
+
+def _candidate(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, alpha: float) -> Candidate:
+    from halo_forge.comparison import margin  # imports numpy, which most commands do without
+
+    low, high = margin.margin_interval(gaps, alpha)
+    # On which side of 0 the difference lies is the paired test's to say, so that the gate never contradicts it.
+    if pair.direction is Direction.NOT_DISTINGUISHABLE:
+        low, high = min(low, 0.0), max(high, 0.0)
+    elif pair.p_value is not None and pair.p_value <= alpha:
+        is_better = pair.direction is Direction.BETTER
+        low, high = (max(low, _NEAR_0), high) if is_better else (low, min(high, -_NEAR_0))
+    found = Candidate(pair.a, rule.outcome(low, high), pair.difference, low, high)
+    if found.outcome is not GateOutcome.UNDECIDED:
+        return found
+    problems = margin.problems_to_settle(gaps, rule.is_settled, alpha)
+    found = replace(found, more_problems=None if problems is None else problems - len(gaps))
+    if pair.rerun_se is None:
+        return found
+    return replace(found, samples_needed=margin.samples_to_settle(gaps, samples, pair.rerun_se, rule.is_settled, alpha))
 
 
 def _row(result: Result, names: Sequence[str], ks: Sequence[int], metrics: Sequence[Metric]) -> Row:

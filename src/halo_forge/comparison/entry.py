@@ -7,8 +7,9 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
-from halo_forge.comparison.build import build_comparison
+from halo_forge.comparison.build import build_comparison, with_gate
 from halo_forge.comparison.checks import obstacles
+from halo_forge.comparison.gate import Rule
 from halo_forge.comparison.types import Comparison
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
 from halo_forge.optional_metrics import Metric
@@ -27,6 +28,8 @@ def compare(
     ks: Sequence[int] = (1,),
     metrics: Sequence[Metric] = (),
     force: bool = False,
+    require: str | None = None,
+    margin: float | None = None,
 ) -> Comparison:
     """Compare two or more results.
 
@@ -35,12 +38,15 @@ def compare(
         baseline: one of the results, its path or its name; ``None`` for the first.
         ks: values of k for pass@k. The verdict is on the first.
         force: compare results that are not comparable; the comparison then says so.
+        require: ``no-worse``, ``better`` or ``equivalent``; the outcome is the comparison's `gate`.
+        margin: for `require`, in percentage points.
 
     Raises:
         UserError: a file is no result, there are fewer than two, or they are not comparable.
     """
+    rule = Rule.of(require, margin)
     results, notes = gather(sources)
-    comparison = side_by_side(results, baseline=baseline, ks=ks, metrics=metrics, force=force)
+    comparison = side_by_side(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule)
     return replace(comparison, remarks=(*notes, *comparison.remarks))
 
 
@@ -96,6 +102,7 @@ def side_by_side(
     ks: Sequence[int] | None = None,
     metrics: Sequence[Metric] = (),
     force: bool = False,
+    rule: Rule | None = None,
 ) -> Comparison:
     """`compare` for results that are loaded. One will do, for its report; `ks` defaults to those that all have."""
     if not results:
@@ -111,7 +118,8 @@ def side_by_side(
         reasons = "; ".join([*against[:_SHOWN_OBSTACLES], *more])
         raise ResultFileError(f"not comparable: {reasons}; --force compares them anyway")
     _check_ks(results, ks)
-    return build_comparison(results, base, ks, metrics, against)
+    comparison = build_comparison(results, base, ks, metrics, against)
+    return comparison if rule is None else with_gate(comparison, rule)
 
 
 def _common_ks(results: Sequence[Result]) -> tuple[int, ...]:

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
+from halo_forge.comparison.gate import Gate
 from halo_forge.result import Result
 from halo_forge.types import Caveat, Estimate
 
@@ -20,6 +21,14 @@ class Method(StrEnum):
     MCNEMAR = "exact McNemar test"
     EXACT = "exact sign-flip test"
     RESAMPLED = "sign-flip test, 9999 resamples"
+
+
+class Direction(StrEnum):
+    """What is shown of one result against another."""
+
+    BETTER = "better"
+    WORSE = "worse"
+    NOT_DISTINGUISHABLE = "not_distinguishable"
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +102,15 @@ class Pair:
     gained: tuple[Change, ...] = ()
     lost: tuple[Change, ...] = ()
 
+    @property
+    def direction(self) -> Direction | None:
+        """Whether a is better or worse than b; ``None`` if they could not be tested."""
+        if self.distinguishable is None or self.difference is None:
+            return None
+        if not self.distinguishable:
+            return Direction.NOT_DISTINGUISHABLE
+        return Direction.BETTER if self.difference > 0 else Direction.WORSE
+
 
 @dataclass(frozen=True, slots=True)
 class Category:
@@ -114,6 +132,7 @@ class Comparison:
         pairs: every pair of results. Pairs with the baseline come first, as ``row - baseline``.
         remarks: notes for the reader, one line each.
         forced: reasons against comparing the results that the user overrode, one line each.
+        gate: the outcome of ``--require``; ``None`` without it.
     """
 
     ks: tuple[int, ...]
@@ -123,6 +142,7 @@ class Comparison:
     categories: tuple[Category, ...]
     remarks: tuple[str, ...] = ()
     forced: tuple[str, ...] = ()
+    gate: Gate | None = None
 
     @property
     def k(self) -> int:

@@ -10,11 +10,15 @@ import io
 from collections.abc import Iterator
 from dataclasses import asdict
 
+from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.types import Comparison, Pair, Row
 from halo_forge.report.comparison_text import against_baseline, comparison_table, headline, sentence, verdict
 from halo_forge.report.escaping import for_csv, for_latex, for_markdown, printable
+from halo_forge.report.gate_text import gate_lines
 from halo_forge.results.result_file import COMPARISON
 from halo_forge.types import Estimate, JSONObject
+
+_GATE_MARKS = {GateOutcome.PASSED: "✅", GateOutcome.FAILED: "❌", GateOutcome.UNDECIDED: "❔"}
 
 
 def to_json(comparison: Comparison) -> JSONObject:
@@ -25,6 +29,7 @@ def to_json(comparison: Comparison) -> JSONObject:
         "headline": headline(comparison),
         "k": comparison.k,
         "baseline": comparison.baseline,
+        "gate": _gate(comparison),
         "models": [_row(row) for row in comparison.rows],
         "pairs": [_pair(pair, tested) for pair in comparison.pairs],
         "by_category": {
@@ -36,6 +41,28 @@ def to_json(comparison: Comparison) -> JSONObject:
         },
         "forced": list(comparison.forced),
         "notes": list(comparison.remarks),
+    }
+
+
+def _gate(comparison: Comparison) -> JSONObject | None:
+    if (gate := comparison.gate) is None:
+        return None
+    return {
+        "require": gate.rule.require,
+        "margin_points": gate.rule.margin_points,
+        "outcome": gate.outcome,
+        "models": [
+            {
+                "name": one.name,
+                "outcome": one.outcome,
+                "difference": one.difference,
+                "interval": _bounds(one.low, one.high),
+                "more_problems": one.more_problems,
+                "samples_needed": one.samples_needed,
+                "sentence": line,
+            }
+            for one, (_, line) in zip(gate.candidates, gate_lines(comparison), strict=True)
+        ],
     }
 
 
@@ -77,6 +104,7 @@ def _pair(pair: Pair, tested: int) -> JSONObject:
         "p_holm": pair.p_holm,
         "method": pair.method,
         "distinguishable": pair.distinguishable,
+        "direction": pair.direction,
         "verdict": verdict(pair),
         "sentence": sentence(pair, tested),
         "why_not": pair.why_not,
@@ -112,18 +140,23 @@ def to_csv(comparison: Comparison) -> str:
 
 
 def to_markdown(comparison: Comparison) -> str:
-    """The table, with the verdict below it."""
+    """The outcome of the gate, the table, and the verdict."""
     rows = _one_line_rows(comparison)
     lines = [list(rows[0]), ["---", *["---:"] * (len(rows[0]) - 1)]]
     lines += [[for_markdown(cell) for cell in row.values()] for row in rows]
     table = "".join(f"| {' | '.join(line)} |\n" for line in lines)
-    return table + "".join(f"\n{for_markdown(line)}\n" for line in _verdicts(comparison))
+    gate = "".join(
+        f"{_GATE_MARKS[outcome]} **{outcome.upper()}**: {for_markdown(line)}\n\n"
+        for outcome, line in gate_lines(comparison)
+    )
+    return gate + table + "".join(f"\n{for_markdown(line)}\n" for line in _verdicts(comparison))
 
 
 def to_latex(comparison: Comparison) -> str:
     """A tabular for the booktabs package. The verdict is in comments above it."""
     rows = _one_line_rows(comparison)
     lines = [
+        *(f"% {outcome.upper()}: {printable(line)}" for outcome, line in gate_lines(comparison)),
         *(f"% {printable(line)}" for line in _verdicts(comparison)),
         rf"\begin{{tabular}}{{l{'r' * (len(rows[0]) - 1)}}}",
         r"\toprule",
@@ -166,6 +199,9 @@ def _numbers(comparison: Comparison, row: Row) -> Iterator[tuple[str, object]]:
     yield from (("tokens", result.tokens.completion), ("generation_time", result.timing.generation_time))
     yield from (("verification_time", result.timing.verification_time), ("energy_wh", result.energy_wh))
     yield "caveats", " ".join(map(str, row.caveats))
+    yield "direction", None if pair is None else pair.direction
+    if comparison.gate is not None:
+        yield "gate", next((one.outcome for one in comparison.gate.candidates if one.name == result.name), None)
 
 
 def _estimate(name: str, estimate: Estimate) -> Iterator[tuple[str, object]]:

@@ -9,6 +9,7 @@ from rich.measure import Measurement
 from rich.table import Table
 from rich.text import Text
 
+from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.types import Comparison, Pair
 from halo_forge.report.comparison_text import (
     Cell,
@@ -22,10 +23,12 @@ from halo_forge.report.comparison_text import (
     sides,
 )
 from halo_forge.report.comparison_text import Table as CellTable
+from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.terminal import plain_table, pluralise, warning
 
 _MOST_IN_CATEGORIES = 4  # maximum number of results side by side
 _WIDEST_NAME = 32
+_GATE_STYLES = {GateOutcome.PASSED: "bold green", GateOutcome.FAILED: "bold red", GateOutcome.UNDECIDED: "bold yellow"}
 _UNBOUNDED = 10_000  # columns
 
 
@@ -41,7 +44,16 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
     if comparison.categories:
         parts += [Text(), _categories(comparison)]
     parts += [Text(), *_warnings(comparison)] if comparison.remarks or comparison.forced else []
+    if comparison.gate is not None:
+        parts += [Text(), *gate_texts(comparison)]  # last, where the reader of a log looks
     return Group(*parts)
+
+
+def gate_texts(comparison: Comparison) -> list[Text]:
+    """A line for each model at the gate."""
+    return [
+        Text.assemble((f"{outcome.upper()}: ", _GATE_STYLES[outcome]), line) for outcome, line in gate_lines(comparison)
+    ]
 
 
 def fitted_tables(rows: CellTable, console: Console) -> list[Table]:

@@ -210,14 +210,17 @@ COMPARE_HELP = """\
 Compare results: which is better, and is the gap real?
 
 The first result is the baseline. Results are files that benchmark run and score wrote, folders of them, or human-eval's
-NAME_results.jsonl. They have to be of the same problems, judged in the same way; anything else is refused, with the
+NAME_results.jsonl. Results on the same problems have to be judged in the same way; otherwise they are refused, with the
 reason.
+
+Exit status with --require: 0 it is shown, 1 the opposite is shown, 4 the data cannot tell.
 
 \b
 Examples:
   halo-forge benchmark compare results/base.json results/tuned.json
   halo-forge benchmark compare results/ --baseline results/sft.json --k 1,10
   halo-forge benchmark compare results/*.json --format latex
+  halo-forge benchmark compare base.json new.json --require no-worse --margin 3
 """
 
 
@@ -239,6 +242,13 @@ class CompareOptions:
     k: Annotated[str, typer.Option(metavar="K,K,…", help="Show pass@k for these k; the verdict is on the first.")] = "1"
     baseline: options.Baseline = None
     metrics: options.Metrics = None
+    require: Annotated[
+        str | None,
+        typer.Option(metavar="WHAT", help="A gate: no-worse, better or equivalent, against the baseline."),
+    ] = None
+    margin: Annotated[
+        float | None, typer.Option(metavar="POINTS", help="The margin of --require, in percentage points.")
+    ] = None
     force: Annotated[bool, typer.Option("--force", help="Compare what is not comparable; the output says so.")] = False
     format_: Annotated[Format, typer.Option("--format", help="What to print.")] = Format.TABLE
     output: Annotated[

@@ -1,0 +1,125 @@
+"""The gate: is a model shown to be no worse than the baseline, better than it, or equivalent to it?
+
+A requirement names a range for the true difference. The gate passes if the whole interval lies inside that range, fails
+if it lies outside, and is undecided otherwise.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+
+from halo_forge.errors import UserError, quote
+
+
+class Requirement(StrEnum):
+    """What has to be shown of a model, against the baseline."""
+
+    NO_WORSE = "no-worse"
+    BETTER = "better"
+    EQUIVALENT = "equivalent"
+
+
+class GateOutcome(StrEnum):
+    """Whether the requirement is shown, its opposite is, or neither."""
+
+    PASSED = "passed"
+    FAILED = "failed"
+    UNDECIDED = "undecided"
+
+    @property
+    def exit_status(self) -> int:
+        """2 and 3 are taken by errors."""
+        return {GateOutcome.PASSED: 0, GateOutcome.FAILED: 1, GateOutcome.UNDECIDED: 4}[self]
+
+
+@dataclass(frozen=True, slots=True)
+class Rule:
+    """A requirement with its margin, in percentage points."""
+
+    require: Requirement
+    margin_points: float = 0.0
+
+    @classmethod
+    def of(cls, require: str | None, margin: float | None) -> Rule | None:
+        """The rule for ``--require`` and ``--margin``; ``None`` if there is none. Raises `UserError` for a mistake."""
+        names = ", ".join(Requirement)
+        if require is None:
+            if margin is not None:
+                raise UserError(f"--margin needs --require; add one of {names}")
+            return None
+        if require not in tuple(Requirement):
+            raise UserError(f"--require {quote(str(require))} is not known; choose one of {names}")
+        if margin is not None and not 0 <= margin < 100:
+            raise UserError(f"--margin {margin:g} is out of range; give percentage points from 0 to below 100")
+        if (require == Requirement.NO_WORSE and margin is None) or (require == Requirement.EQUIVALENT and not margin):
+            raise UserError(
+                f"--require {require} needs a margin, because no test can show that a difference is exactly 0; "
+                "add the percentage points that you can accept, such as --margin 3"
+            )
+        return cls(Requirement(require), 0.0 if margin is None else float(margin))
+
+    @property
+    def accepted(self) -> tuple[float, float]:
+        """The range of differences that meet the requirement, as fractions."""
+        margin = self.margin_points / 100
+        return {
+            Requirement.NO_WORSE: (-margin, math.inf),
+            Requirement.BETTER: (margin, math.inf),
+            Requirement.EQUIVALENT: (-margin, margin),
+        }[self.require]
+
+    def outcome(self, low: float, high: float) -> GateOutcome:
+        """What an interval of the difference shows."""
+        least, most = self.accepted
+        if least < low and high < most:
+            return GateOutcome.PASSED
+        return GateOutcome.FAILED if high < least or most < low else GateOutcome.UNDECIDED
+
+    def is_settled(self, low: float, high: float) -> bool:
+        """Whether an interval of the difference passes or fails."""
+        return self.outcome(low, high) is not GateOutcome.UNDECIDED
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """One model at the gate. If `why_not` is set, it could not be tested and is undecided.
+
+    Attributes:
+        difference, low, high: its pass@k minus the baseline's, with the interval that the outcome rests on.
+        more_problems: if undecided, how many more problems would probably decide; ``None`` if no number would.
+        samples_needed: likewise, how many samples of each present problem in all; ``None`` if no number would, or if
+            there are too few samples to estimate it.
+    """
+
+    name: str
+    outcome: GateOutcome
+    difference: float | None = None
+    low: float | None = None
+    high: float | None = None
+    more_problems: int | None = None
+    samples_needed: int | None = None
+    why_not: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Gate:
+    """A rule, applied to every model but the baseline."""
+
+    rule: Rule
+    candidates: Sequence[Candidate]
+
+    @property
+    def outcome(self) -> GateOutcome:
+        """Failed if any model failed, and passed only if all passed."""
+        outcomes = {candidate.outcome for candidate in self.candidates}
+        if GateOutcome.FAILED in outcomes:
+            return GateOutcome.FAILED
+        return GateOutcome.PASSED if outcomes == {GateOutcome.PASSED} else GateOutcome.UNDECIDED
+
+    @property
+    def passed(self) -> bool:
+        """Whether the requirement is shown for every model."""
+        return self.outcome is GateOutcome.PASSED

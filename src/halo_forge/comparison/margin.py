@@ -1,0 +1,113 @@
+"""An interval for a mean difference that can be held against a margin, and what it takes to narrow it.
+
+The paired t interval knows only the differences that it has seen. A model that fails completely on 3% of all problems
+often shows no such problem among 50, and t then "shows" that it is within 3 points. The bounds here allow for that: the
+lower one is a quantile of the Bayesian bootstrap of the differences plus one more of -1, and the upper one likewise
+with +1 (Gaffke's bound). For differences of 0 and 1 this is Clopper and Pearson's interval. With one sample a problem
+it excludes 0 when McNemar's exact test does. Its width is never 0.
+"""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_left
+from collections.abc import Callable, Sequence
+from statistics import NormalDist
+
+import numpy as np
+from numpy.typing import NDArray
+
+ALPHA = 0.05
+_POWER = 0.84  # standard errors, for a decision in 80% of cases
+_MOST_PROBLEMS = 10_000_000
+_MOST_SAMPLES = 1_000  # a problem
+
+Settles = Callable[[float, float], bool]
+"""Whether an interval, as its lower and its upper bound, answers the question."""
+_Array = NDArray[np.float64]
+
+
+def margin_interval(gaps: Sequence[float], alpha: float = ALPHA) -> tuple[float, float]:
+    """The interval of the mean of `gaps`, which lie in [-1, 1]. Each bound errs in at most ``alpha / 2`` of cases."""
+    return _interval(*_counted(gaps), alpha)
+
+
+def problems_to_settle(gaps: Sequence[float], settles: Settles, alpha: float = ALPHA) -> int | None:
+    """How many problems in all would settle the question in 80% of cases, if the true difference is the observed one.
+
+    ``None`` if no realistic number would, because the difference lies at the limit that is asked about.
+    """
+    values, counts = _counted(gaps)
+    return _least(
+        len(gaps) + 1, _MOST_PROBLEMS, lambda total: _likely(values, counts * total / len(gaps), settles, alpha)
+    )
+
+
+def samples_to_settle(
+    gaps: Sequence[float], samples: int, rerun_se: float, settles: Settles, alpha: float = ALPHA
+) -> int | None:
+    """Likewise, how many samples of each of these problems; ``None`` if only more problems would do.
+
+    Args:
+        samples: how many a problem has now.
+        rerun_se: the standard error of the mean gap for new samples. Only this part of the spread shrinks.
+    """
+    values, counts = _counted(gaps)
+    mean, variance = float(np.mean(gaps)), float(np.var(gaps))
+    noise = min(1.0, rerun_se**2 * len(gaps) / variance) if variance else 0.0
+
+    def is_enough(more: int) -> bool:
+        shrunk = mean + (values - mean) * math.sqrt(1 - noise + noise * samples / more)
+        return _likely(shrunk, counts, settles, alpha)
+
+    return _least(samples + 1, _MOST_SAMPLES, is_enough) if noise else None
+
+
+def _counted(gaps: Sequence[float]) -> tuple[_Array, _Array]:
+    values, counts = np.unique(np.asarray(gaps, dtype=np.float64), return_counts=True)
+    return values, counts.astype(np.float64)
+
+
+def _interval(values: _Array, counts: _Array, alpha: float) -> tuple[float, float]:
+    z = NormalDist().inv_cdf(1 - alpha / 2)
+    return _lower_bound(values, counts, z), -_lower_bound(-values, counts, z)
+
+
+def _lower_bound(values: _Array, counts: _Array, z: float) -> float:
+    """The quantile of the Dirichlet-weighted mean, by the saddlepoint approximation instead of random draws.
+
+    Weights proportional to ``count / (height + offset)`` solve the saddlepoint equation for the mean that they give. So
+    one search, for the offset, finds the mean at which Barndorff-Nielsen's r* equals `z`.
+    """
+    from scipy.optimize import brentq
+
+    heights, counts = np.append(values + 1, 0.0), np.append(counts, 1.0)  # above -1, with the unseen worst problem
+    spread = math.sqrt(counts @ (heights - np.average(heights, weights=counts)) ** 2)
+    if spread < 1e-9:
+        return -1.0
+
+    def mean_at(offset: float) -> float:
+        return float(np.average(heights, weights=counts / (heights + offset)))
+
+    def excess(log_offset: float) -> float:
+        offset = math.exp(log_offset)
+        mean = mean_at(offset)
+        r = math.sqrt(2 * counts @ np.log((heights + offset) / (mean + offset)))
+        u = math.sqrt(counts @ ((heights - mean) / (heights + offset)) ** 2)
+        return r + math.log(u / r) / r - z
+
+    return mean_at(math.exp(brentq(excess, -100, math.log(3 * spread), xtol=1e-9))) - 1
+
+
+def _likely(values: _Array, counts: _Array, settles: Settles, alpha: float) -> bool:
+    """Whether the interval settles the question even if chance moves it the wrong way."""
+    low, high = _interval(values, counts, alpha)
+    deviations = values - np.average(values, weights=counts)
+    chance = _POWER * math.sqrt(counts @ deviations**2) / counts.sum()
+    return settles(low - chance, high + chance)
+
+
+def _least(low: int, high: int, is_enough: Callable[[int], bool]) -> int | None:
+    numbers = range(low, high + 1)
+    place = bisect_left(numbers, True, key=is_enough)
+    return numbers[place] if place < len(numbers) else None

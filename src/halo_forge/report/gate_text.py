@@ -1,0 +1,69 @@
+"""Says in sentences what the gate found, and what would decide it if it is undecided."""
+
+from __future__ import annotations
+
+from math import ceil, floor, log10
+
+from halo_forge.comparison.gate import Candidate, GateOutcome, Requirement, Rule
+from halo_forge.comparison.types import Comparison
+from halo_forge.report.comparison_text import format_points
+from halo_forge.report.terminal import pluralise
+
+
+def gate_lines(comparison: Comparison) -> list[tuple[GateOutcome, str]]:
+    """The outcome and the sentence of each model; none without a gate."""
+    if (gate := comparison.gate) is None:
+        return []
+    return [(one.outcome, _sentence(comparison, gate.rule, one)) for one in gate.candidates]
+
+
+def _sentence(comparison: Comparison, rule: Rule, candidate: Candidate) -> str:
+    claim, opposite = _claims(rule, comparison.baseline)
+    start = {
+        GateOutcome.PASSED: f"{candidate.name} is {claim}",
+        GateOutcome.FAILED: f"{candidate.name} is {opposite}",
+        GateOutcome.UNDECIDED: f"The data cannot tell whether {candidate.name} is {claim}",
+    }[candidate.outcome]
+    pair = comparison.against_baseline(candidate.name)
+    if pair is None or candidate.difference is None or candidate.low is None or candidate.high is None:
+        return f"{start}: {candidate.why_not}."
+    text = (
+        f"{start}: {format_points(candidate.difference)} pts at pass@{comparison.k}, and the true difference lies "
+        f"between {_bound(candidate.low, rule)} and {_bound(candidate.high, rule)}."
+    )
+    if candidate.outcome is not GateOutcome.UNDECIDED:
+        return text
+    if candidate.more_problems is None:
+        return (
+            f"{text} The difference is right at the limit, so more data may not decide either; "
+            f"about {3 * (pair.problems or 0)} more problems would halve the interval."
+        )
+    problems = f"About {pluralise(_rounded_up(candidate.more_problems), 'more problem')} would probably decide it"
+    if candidate.samples_needed is not None:
+        return f"{text} {problems}, or {_rounded_up(candidate.samples_needed)} samples of each of these problems."
+    if pair.rerun_se is None:
+        return f"{text} {problems}. More samples may too; estimating that takes {2 * comparison.k} a problem."
+    return f"{text} {problems}; more samples of these problems would not."
+
+
+def _claims(rule: Rule, baseline: str) -> tuple[str, str]:
+    """The requirement and its opposite, to follow "the model is"."""
+    margin = f"{rule.margin_points:g} pts"
+    if rule.require is Requirement.EQUIVALENT:
+        return f"within {margin} of {baseline}", f"more than {margin} away from {baseline}"
+    by = f" by more than {margin}" if rule.margin_points else ""
+    if rule.require is Requirement.BETTER:
+        return f"better than {baseline}{by}", f"not better than {baseline}{by}"
+    return f"no worse than {baseline} (margin {margin})", f"worse than {baseline}{by}"
+
+
+def _bound(value: float, rule: Rule) -> str:
+    """A second decimal shows on which side of the margin a close bound lies."""
+    is_close = rule.margin_points and abs(100 * abs(value) - rule.margin_points) < 0.05
+    return f"{100 * value:+.2f}" if is_close else format_points(value)
+
+
+def _rounded_up(number: int) -> int:
+    """To two significant digits."""
+    unit = int(10 ** max(0, floor(log10(number)) - 1))
+    return ceil(number / unit) * unit

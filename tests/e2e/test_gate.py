@@ -1,0 +1,56 @@
+"""`benchmark compare --require`: exit statuses, and what each format says."""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+
+import pytest
+
+from comparing import discordant, write_result
+from e2e.conftest import CommandLine
+
+GATE = ("benchmark", "compare", "base.json", "new.json", "--require", "no-worse", "--margin", "3")
+
+
+def write(halo: CommandLine, *counts: int) -> None:
+    for name, pairs in zip(("new", "base"), discordant(*counts), strict=True):
+        write_result(halo.directory / f"{name}.json", pairs)
+
+
+@pytest.mark.parametrize(
+    ("counts", "status", "says"),
+    [
+        ((30, 10, 124), 0, "PASSED: new is no worse than base (margin 3 pts): +12.2 pts at pass@1"),
+        ((0, 60, 40), 1, "FAILED: new is worse than base by more than 3 pts: -60.0 pts at pass@1"),
+        ((10, 10, 144), 4, "more problems would probably decide it"),
+    ],
+)
+def test_the_exit_status_is_the_outcome(halo: CommandLine, counts: tuple[int, ...], status: int, says: str) -> None:
+    write(halo, *counts)
+    answer = halo(*GATE)
+    assert answer.status == status
+    assert says in answer.out
+    assert halo(*GATE[:4]).status == 0
+
+
+def test_a_loss_in_every_format(halo: CommandLine) -> None:
+    write(halo, 0, 60, 40)
+    answers = {name: halo(*GATE, "--format", name) for name in ("json", "csv", "markdown", "latex")}
+    assert all(answer.status == 1 and "FAILED: new" in answer.err for answer in answers.values())
+    found = json.loads(answers["json"].out)
+    assert (found["gate"]["outcome"], found["pairs"][0]["direction"]) == ("failed", "worse")
+    assert [row["gate"] for row in csv.DictReader(io.StringIO(answers["csv"].out))] == ["", "failed"]
+    assert answers["markdown"].out.startswith("❌ **FAILED**: new is worse")
+    assert answers["latex"].out.startswith("% FAILED")
+
+
+def test_a_reader_that_leaves_does_not_open_the_gate(halo: CommandLine) -> None:
+    write(halo, 0, 60, 40)
+    with halo.start(*GATE) as process:
+        assert process.stdout is not None
+        assert process.stderr is not None
+        process.stdout.close()
+        assert process.stderr.read() == ""
+    assert process.returncode == 1
