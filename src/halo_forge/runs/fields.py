@@ -69,13 +69,13 @@ class Settings(BaseModel):
         return {name: value for name, value in self if value != fields[name].default}
 
 
-def allowed(is_allowed: Callable[[Any], bool], advice: str) -> AfterValidator:
+def allowed(is_allowed: Callable[[Any], bool], advice: str, fault: str = "is out of range") -> AfterValidator:
     """The range of a field. Any other value but ``None`` is refused with `advice`."""
 
     def check(value: Any, info: ValidationInfo) -> Any:
         if value is not None and not is_allowed(value):
             shown = f"{value:g}" if isinstance(value, float) else value
-            raise UserError(f"{option(str(info.field_name))} {shown} is out of range; {advice}")
+            raise UserError(f"{option(str(info.field_name))} {shown} {fault}; {advice}")
         return value
 
     return AfterValidator(check)
@@ -86,9 +86,9 @@ def between(low: float, high: float, unit: str = "") -> AfterValidator:
     return allowed(lambda value: low <= value <= high, f"give {low} to {high} {unit}".rstrip())
 
 
-def at_least(low: int) -> AfterValidator:
+def at_least(low: int, fault: str = "is out of range") -> AfterValidator:
     """The range from `low` upwards."""
-    return allowed(lambda value: value >= low, f"give {low} or more")
+    return allowed(lambda value: value >= low, f"give {low} or more", fault)
 
 
 def parsed_by(parse: Callable[[Any], object]) -> BeforeValidator:

@@ -41,7 +41,7 @@ from halo_forge.types import Limits, Prices, PromptStyle
 
 DEFAULT_SAMPLES = 20
 DEFAULT_KS = (1, 5, 10)
-_PRICE = allowed(lambda price: 0 <= price < math.inf, "give US dollars for a million tokens, 0 or more")
+_PRICE = allowed(lambda price: 0 <= price < math.inf, "give US dollars for a million tokens, 0 or more", "is no price")
 _NOT_PLAIN = ("protocol", "few_shot")  # the spec has their names, `SamplingSettings` the things themselves
 
 
@@ -118,14 +118,14 @@ class RunSettings(ScoreSettings):
     greedy: bool = False
     temperature: Annotated[float | None, allowed(lambda value: 0 <= value <= 10, "give 0 (greedy) to 10")] = None
     top_p: Annotated[float | None, allowed(lambda value: 0 < value <= 1, "give a number above 0, up to 1")] = None
-    max_tokens: Annotated[int | None, at_least(1)] = None
-    think_budget: Annotated[int | None, at_least(1)] = None
+    max_tokens: Annotated[int | None, at_least(1, "leaves no room for an answer")] = None
+    think_budget: Annotated[int | None, at_least(1, "leaves no room for a thought")] = None
     seed: int | None = None
     system_prompt: str | None = None
     prompt_style: PromptStyle = PromptStyle.AUTO
     stop: Annotated[Sequence[str], parsed_by(several)] = ()
     few_shot: PathName | None = None
-    n_few_shot: Annotated[int | None, at_least(0)] = None
+    n_few_shot: Annotated[int | None, allowed(lambda count: count >= 0, "give 0 (no examples) or more")] = None
     only: PathName | None = None
     engine: str = "auto"
     engine_option: Annotated[Mapping[str, str], parsed_by(parse_engine_options)] = {}
