@@ -30,6 +30,8 @@ class TestStyle(StrEnum):
 
     COMPILE = "compile"  # no tests: the program only has to compile
     OUTPUT = "output"  # run the program and compare its standard output
+    CHECKER = "checker"  # run the program, and let a checker judge its output
+    INTERACTIVE = "interactive"  # run the program in a dialogue with an interactor
     ASSERTS = "asserts"  # Python: assertions that call the program
     PYTEST = "pytest"  # Python: a file of pytest tests that imports the program
     UNITTEST = "unittest"  # Python: a file of unittest test cases that imports the program
@@ -53,6 +55,16 @@ class Match(StrEnum):
     TOKENS = "tokens"  # compares the words only, however they are spread over lines
     NUMERIC = "numeric"  # the same words on each line, where numbers may differ by a tolerance
     DECIMALS = "decimals"  # like LiveCodeBench: line by line, and lines that hold only numbers are compared as numbers
+    FLOATS = "floats"  # like Kattis: the words only, where those that are numbers may differ by a tolerance
+
+
+class Convention(StrEnum):
+    """How a checker or an interactor is called, and how it gives its verdict (docs/checkers.md)."""
+
+    KATTIS = "kattis"  # INPUT EXPECTED FEEDBACK_DIR, with the output on stdin; exit status 42 or 43
+    TESTLIB = "testlib"  # INPUT OUTPUT EXPECTED; exit status 0 is right
+    OPEN_R1 = "open-r1"  # INPUT EXPECTED OUTPUT; prints 1 or 100 if it is right
+    FUNCTION = "function"  # a Python function of the texts (input, output, expected)
 
 
 class SampleForm(StrEnum):
@@ -161,11 +173,13 @@ class OutputComparison:
         tolerance: for `Match.NUMERIC`: the largest allowed difference. It is relative to the expected number if that is
             above 1, otherwise absolute. With 0, only equal numbers match, such as 1 and 1.0.
         case_sensitive: whether ``YES`` and ``Yes`` differ.
+        relative_tolerance: for `Match.FLOATS`, where `tolerance` is absolute. Meeting one of the two is enough.
     """
 
     match: Match = Match.LINES
     tolerance: float = 0.0
     case_sensitive: bool = True
+    relative_tolerance: float = 0.0
 
 
 Comparison = OutputComparison  # its former name, which plug-ins may import
@@ -185,11 +199,55 @@ class CustomTest:
 
 
 @dataclass(frozen=True, slots=True)
+class Checker:
+    """A problem's program that judges an answer's output or, as an interactor, talks to the answer.
+
+    Attributes:
+        files: its sources, by name.
+        main: the file that is started, whose extension names the language. ``run`` is a script, which a script
+            ``build`` may have to prepare.
+        args: further arguments, after those of the convention.
+        function: the name of the function, for `Convention.FUNCTION`.
+    """
+
+    convention: Convention
+    files: Mapping[str, str] = field(hash=False)
+    main: str
+    args: tuple[str, ...] = ()
+    function: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class Case:
-    """One run of a program: its input and the output that it has to print."""
+    """One run of a program: its input and the output that it has to print.
+
+    With a checker, that output is only one of the right ones. With an interactor, both texts are the interactor's.
+
+    Attributes:
+        args: further arguments of the checker or interactor, for this case.
+        full_score: if the checker or interactor gives points, how many a pass needs.
+    """
 
     stdin: str
     expected_output: str
+    args: tuple[str, ...] = ()
+    full_score: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Submission:
+    """A program whose verdict is published with its problem, for ``data check``.
+
+    Attributes:
+        name: for example ``wrong_answer/greedy.cc``.
+        language: ``None`` if halo-forge can't run it.
+        expected: the outcomes that agree with the published verdict.
+    """
+
+    name: str
+    language: Language | None
+    source: str
+    expected: tuple[Outcome, ...]
 
 
 @dataclass(frozen=True)
@@ -220,6 +278,9 @@ class Problem:
             each line.
         in_process: for Python, whether the tests run in the solution's process. They can then patch and observe it, but
             a solution can also forge a pass.
+        checker: judges the output of each case, instead of `comparison`.
+        interactor: talks to the program in each case. A `checker` then judges what the interactor wrote (testlib).
+        submissions: programs with published verdicts.
         texts: the texts of the data set from which `prompt` was made, for the prompts of other harnesses.
     """
 
@@ -246,6 +307,9 @@ class Problem:
     limit_per_test: bool = False
     texts: Mapping[str, str] = field(default_factory=dict, hash=False)
     in_process: bool = False
+    checker: Checker | None = None
+    interactor: Checker | None = None
+    submissions: tuple[Submission, ...] = ()
 
     @property
     def test_style(self) -> TestStyle:
@@ -254,7 +318,11 @@ class Problem:
             return TestStyle.CUSTOM
         if self.tests is not None:
             return TestStyle(self.framework) if self.language is Language.PYTHON else TestStyle.PROGRAM
-        return TestStyle.OUTPUT if self.cases else TestStyle.COMPILE
+        if not self.cases:
+            return TestStyle.COMPILE
+        if self.interactor is not None:
+            return TestStyle.INTERACTIVE
+        return TestStyle.OUTPUT if self.checker is None else TestStyle.CHECKER
 
     @cached_property  # a run asks several times, and tests may have many megabytes
     def hash(self) -> str:
@@ -263,17 +331,19 @@ class Problem:
         Seeds are derived from it and runs are resumed by it, so the hash of a problem must never change. That is why
         every field is named here, and why a new one may enter only when it is set.
 
-        Category, concept, difficulty and the reference solution are left out, because they do not affect any verdict.
+        Category, concept, difficulty, the reference solution and submissions are left out: they affect no verdict.
         So are the fault, because it contains the file's name, and the texts, because the prompt repeats them.
         """
         comparison = _pick(self.comparison, "match", "tolerance")
         if not self.comparison.case_sensitive:
             comparison["case_sensitive"] = False
+        comparison |= _unless(0, relative_tolerance=self.comparison.relative_tolerance)
         sampling = _pick(self.sampling, "temperature", "top_p", "max_tokens", "system_prompt")
         content = {
             **_pick(self, "id", "prompt", "language"),
             "limits": _pick(self.limits, "cpu_s", "memory_mb"),
-            **_unless([], cases=[_pick(case, "stdin", "expected_output") for case in self.cases]),
+            **_unless([], cases=list(map(_of_case, self.cases))),
+            **_unless(None, checker=_of_checker(self.checker), interactor=_of_checker(self.interactor)),
             **_unless({"match": Match.LINES, "tolerance": 0}, comparison=comparison),
             **_unless(dict.fromkeys(sampling), sampling=sampling),
             **_unless(None, custom=self.custom and _pick(self.custom, "command", "files")),
@@ -284,6 +354,15 @@ class Problem:
             **_unless(False, in_process=self.in_process),
         }
         return hashlib.sha256(json.dumps(content, sort_keys=True, ensure_ascii=True).encode()).hexdigest()[:16]
+
+
+def _of_case(case: Case) -> JSONObject:
+    rare = {**_unless((), args=case.args), **_unless(None, full_score=case.full_score)}
+    return {**_pick(case, "stdin", "expected_output"), **rare}
+
+
+def _of_checker(checker: Checker | None) -> JSONObject | None:
+    return None if checker is None else _pick(checker, "convention", "files", "main", "args", "function")
 
 
 def _pick(value: object, *names: str) -> JSONObject:

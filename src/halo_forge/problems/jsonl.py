@@ -25,6 +25,7 @@ from pydantic import AliasChoices, BaseModel, BeforeValidator, ConfigDict, Field
 from halo_forge.errors import closest, quote
 from halo_forge.languages import NAMES
 from halo_forge.problems.base import Format
+from halo_forge.problems.checker_keys import CheckerKey, read_checker
 from halo_forge.problems.fields import (
     Characters,
     Code,
@@ -42,6 +43,8 @@ from halo_forge.problems.files import Record, Source
 from halo_forge.problems.ids import positional_id
 from halo_forge.types import (
     Case,
+    Checker,
+    Convention,
     CustomTest,
     Framework,
     JSONObject,
@@ -69,7 +72,7 @@ class CaseRecord(BaseModel):
 
     model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
 
-    expected_output: Annotated[Printed, Field(validation_alias=AliasChoices("expected_output", "output"))]
+    expected_output: Annotated[Printed | None, Field(validation_alias=AliasChoices("expected_output", "output"))] = None
     stdin: Annotated[Printed, Field(validation_alias=AliasChoices("stdin", "input"))] = ""
 
 
@@ -88,6 +91,8 @@ class ProblemRecord(StrictRecord):
     comparison: Label | None = None
     tolerance: Annotated[float, Field(ge=0, allow_inf_nan=False)] | None = None
     case_sensitive: bool | None = None
+    checker: CheckerKey | None = None
+    interactor: CheckerKey | None = None
     tests: Code | None = None
     framework: Label | None = None
     entry_point: Identifier | None = None
@@ -109,11 +114,12 @@ def to_problem(record: Record, source: Source) -> Problem:
     """The problem that a record describes."""
     fields = checked(ProblemRecord, record, source)
     language = _language(fields, record, source)
-    cases = [] if fields.cases is None else [Case(case.stdin, case.expected_output) for case in fields.cases]
-    if fields.expected_output is not None:
-        cases = [Case(fields.stdin or "", fields.expected_output)]
+    cases = [Case(case.stdin, case.expected_output or "") for case in fields.cases or ()]
+    if fields.expected_output is not None or fields.stdin is not None:
+        cases = [Case(fields.stdin or "", fields.expected_output or "")]
     if (fault := _contradiction(fields, language)) is not None:
         raise source.bad(fault, record)
+    checker, interactor = _checkers(fields, record, source)
     return Problem(
         id=positional_id(record) if fields.id is None else fields.id,
         prompt=fields.prompt,
@@ -133,6 +139,8 @@ def to_problem(record: Record, source: Source) -> Problem:
         stop=tuple(fields.stop or ()),
         sampling=SamplingOverrides(fields.temperature, fields.top_p, fields.max_tokens, fields.system_prompt),
         concept=fields.concept,
+        checker=checker,
+        interactor=interactor,
     )
 
 
@@ -154,8 +162,15 @@ def _contradiction(fields: ProblemRecord, language: Language) -> str | None:
         return f"both {test_keys[0]!r} and {test_keys[1]!r}; keep the one that is to decide"
     if fields.stdin is not None and fields.cases is not None:
         return "both 'stdin' and 'cases'; move it into the cases"
-    if fields.stdin is not None and fields.expected_output is None:
+    if fields.checker is not None or fields.interactor is not None:
+        key = "checker" if fields.interactor is None else "interactor"
+        for other in ("tests", "command", "comparison", "case_sensitive"):
+            if getattr(fields, other) is not None:
+                return f"both {key!r} and {other!r}; keep the one that is to decide"
+    elif fields.stdin is not None and fields.expected_output is None:
         return "'stdin' without 'expected_output'; add what the program has to print, or remove 'stdin'"
+    elif bare := [index for index, case in enumerate(fields.cases or ()) if case.expected_output is None]:
+        return f"'cases[{bare[0]}].expected_output' is missing; add it"
     for key, needed in _REQUIRED_KEYS.items():
         if getattr(fields, key) is not None and all(getattr(fields, other) is None for other in needed):
             return f"{key!r} without {' or '.join(map(repr, needed))}; add it, or remove {key!r}"
@@ -177,6 +192,8 @@ def _contradiction(fields: ProblemRecord, language: Language) -> str | None:
 _REQUIRED_KEYS = {
     "entry_point": ("tests", "command"),
     "framework": ("tests",),
+    "checker": ("cases", "expected_output", "stdin"),
+    "interactor": ("cases", "expected_output", "stdin"),
     "files": ("command",),
     "comparison": ("expected_output", "cases"),
     "tolerance": ("comparison",),
@@ -188,15 +205,26 @@ def _is_plain_name(name: str) -> bool:
     return name.isprintable() and name not in ("", ".", "..") and PurePosixPath(name).name == name
 
 
+def _checkers(fields: ProblemRecord, record: Record, source: Source) -> tuple[Checker | None, Checker | None]:
+    """The checker and the interactor."""
+    try:
+        checker = None if fields.checker is None else read_checker("checker", fields.checker)
+        interactor = None if fields.interactor is None else read_checker("interactor", fields.interactor)
+    except ValueError as error:
+        raise source.bad(str(error), record) from None
+    if checker is not None and interactor is not None and interactor.convention is not Convention.TESTLIB:
+        raise source.bad("only an interactor of testlib writes something for a 'checker'; remove that", record)
+    return checker, interactor
+
+
 def _comparison(fields: ProblemRecord, record: Record, source: Source) -> OutputComparison:
     match = _member(Match, "comparison", fields.comparison, Match.LINES, record, source)
     case_sensitive = fields.case_sensitive is not False
-    if match is Match.NUMERIC:
-        return OutputComparison(
-            match, DEFAULT_TOLERANCE if fields.tolerance is None else fields.tolerance, case_sensitive
-        )
+    if match in (Match.NUMERIC, Match.FLOATS):
+        tolerance = DEFAULT_TOLERANCE if fields.tolerance is None else fields.tolerance
+        return OutputComparison(match, tolerance, case_sensitive, tolerance if match is Match.FLOATS else 0.0)
     if fields.tolerance is not None:
-        raise source.bad("'tolerance' is for the comparison 'numeric' only; remove one of them", record)
+        raise source.bad("'tolerance' is for the comparisons 'numeric' and 'floats' only; remove one of them", record)
     return OutputComparison(match, case_sensitive=case_sensitive)
 
 

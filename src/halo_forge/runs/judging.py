@@ -160,7 +160,10 @@ def as_judged(problems: ProblemSet, verifier_name: str, listener: Listener) -> P
     listener(Note(f"note: {verifier_name} compiles for another system, so no test is run: what compiles passes"))
     if own := next((p.id for p in problems.problems if p.test_style is TestStyle.PROGRAM), None):
         raise UserError(f"problem '{own}' is a function for its tests, which {verifier_name} can't run; leave it out")
-    bare = (replace(problem, cases=(), tests=None, entry_point=None) for problem in problems.problems)
+    bare = (
+        replace(problem, cases=(), tests=None, entry_point=None, checker=None, interactor=None)
+        for problem in problems.problems
+    )
     return replace(problems, problems=tuple(bare))
 
 

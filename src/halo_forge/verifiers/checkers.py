@@ -8,12 +8,14 @@ which must be equal. The parts of a complex number (``1.5-2e-3j``, ``1 + 2i``) a
 
 from __future__ import annotations
 
+import math
 import operator
 import re
 from collections.abc import Callable
 from decimal import MAX_EMAX, MIN_EMIN, Context, Decimal
 from functools import partial
 
+from halo_forge.errors import JudgeError
 from halo_forge.problems.jsonl import MAX_OUTPUT_CHARS, truncate
 from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.types import Case, Execution, Match, Outcome, OutputComparison, Problem, Verdict
@@ -29,6 +31,7 @@ _EXPONENT = rb"(?:[eE][+-]?[0-9]{1,4})?"
 _NAN = rb"(?i:nan(?:\([a-z0-9_]*\))?|1\.\#(?:ind|[qs]nan)0*)"  # Microsoft's C library prints nan(ind) and 1.#IND
 _INFINITY = rb"(?i:inf(?:inity)?|1\.\#inf0*)"
 _NUMBER = re.compile(rb"[+-]?(?:(?>[0-9]+\.?[0-9]*|\.[0-9]+)" + _EXPONENT + rb"|" + _NAN + rb"|" + _INFINITY + rb")")
+_FLOAT = re.compile(rb"[+-]?(?>[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?")
 _IS_NAN = re.compile(rb"[+-]?" + _NAN)
 _NUMBER_IN_WORD = re.compile(
     rb"""
@@ -70,6 +73,9 @@ def difference(expected: str, actual: bytes, comparison: OutputComparison) -> st
         case Match.NUMERIC:
             near = partial(_equal_words, partial(_equal_numbers, equal, Decimal(comparison.tolerance)))
             return _first_difference("line", _lines(wanted), _lines(actual), partial(_equal_with_complex, near))
+        case Match.FLOATS:
+            near = partial(_equal_floats, equal, comparison.tolerance, comparison.relative_tolerance)
+            return _first_difference("word", wanted.split(), actual.split(), near)
         case Match.DECIMALS:
             near = partial(_equal_decimals, equal)
             return _first_difference("line", _stripped_lines(wanted), _stripped_lines(actual), near)
@@ -144,6 +150,13 @@ def _value(number: bytes) -> Decimal:
     return Decimal("-inf" if number.startswith(b"-") else "inf")
 
 
+def _equal_floats(equal: Equal, absolute: float, relative: float, expected: bytes, actual: bytes) -> bool:
+    """Whether two words are equal, or are floating-point numbers within one of the tolerances."""
+    if not (_FLOAT.fullmatch(expected) and _FLOAT.fullmatch(actual)) or math.isinf(want := float(expected)):
+        return equal(expected, actual)
+    return abs(want - float(actual)) <= max(absolute, relative * abs(want))
+
+
 def _equal_decimals(equal: Equal, expected: bytes, actual: bytes) -> bool:
     """Whether two lines are equal, or consist only of numbers whose values are equal."""
     if equal(expected, actual):
@@ -174,6 +187,8 @@ def run_cases(
 
     The cases are run in order until one hits a time limit, because the remaining cases would probably hit it too.
     """
+    if problem.checker is not None or problem.interactor is not None:
+        raise JudgeError("this verifier runs no checkers and no interactors")
     outcome, detail, cpu_s, passed = Outcome.ACCEPTED, "", 0.0, 0
     failed_case, stdout = None, None
     total = len(problem.cases)

@@ -1,0 +1,92 @@
+"""Reads the keys ``checker`` and ``interactor`` of halo-forge's own format (docs/checkers.md).
+
+Either is an object, or only the source. The convention is then taken from the source if that shows it clearly: with a
+wrong one, the checker would take the expected output for the answer's.
+"""
+
+from __future__ import annotations
+
+import re
+from pathlib import PurePosixPath
+from typing import Annotated
+
+from pydantic import BaseModel, BeforeValidator, ConfigDict
+
+from halo_forge.errors import quote
+from halo_forge.languages import NAMES
+from halo_forge.problems.fields import Characters, Code, Identifier, Label
+from halo_forge.types import Checker, Convention, Language
+
+_INCLUDE = re.compile(r"^[ \t]*#[ \t]*include\b", re.M)
+_FUNCTION = re.compile(r"^def[ \t]+(\w+)", re.M)
+_USUAL_NAMES = ("output_judging_function", "check", "checker", "interact", "interactor")
+
+
+class CheckerRecord(BaseModel):
+    """A checker or an interactor. Unknown keys are an error, because ignoring one would give wrong verdicts."""
+
+    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
+
+    source: Code
+    convention: Label | None = None
+    language: Label | None = None
+    entry_point: Identifier | None = None
+    files: dict[str, Characters] | None = None
+    args: list[Characters] | None = None
+
+
+CheckerKey = Annotated[CheckerRecord, BeforeValidator(lambda key: {"source": key} if isinstance(key, str) else key)]
+
+
+def read_checker(key: str, fields: CheckerRecord) -> Checker:
+    """The checker that the value of `key` describes.
+
+    Raises:
+        ValueError: it is invalid; the message says why and what to do.
+    """
+    source, files = fields.source, fields.files or {}
+    language = Language.CPP if _INCLUDE.search(source) else Language.PYTHON
+    if fields.language is not None:
+        if fields.language.strip().lower() not in NAMES:
+            raise ValueError(f"unknown language {quote(fields.language)} of {key!r}; use one of: {', '.join(Language)}")
+        language = NAMES[fields.language.strip().lower()]
+    convention = _convention(key, fields)
+    if convention is Convention.OPEN_R1 and key == "interactor":
+        raise ValueError("the convention 'open-r1' has no interactors; use 'kattis', 'testlib' or 'function'")
+    function = None
+    if convention is Convention.FUNCTION:
+        function = fields.entry_point or _only_function(source)
+        if language is not Language.PYTHON or function is None:
+            raise ValueError(f"{key!r} has to be Python that defines a function; name that as its 'entry_point'")
+    elif fields.entry_point is not None:
+        raise ValueError(f"the 'entry_point' of {key!r} is for the convention 'function' only; remove it")
+    main = f"{key}.{language.about.ending}"
+    for name in files:
+        if name in ("", ".", "..", main) or not name.isprintable() or PurePosixPath(name).name != name:
+            raise ValueError(f"{quote(name)} can't be one of the 'files' of {key!r}; write a name such as 'validate.h'")
+    return Checker(convention, {**files, main: source}, main, tuple(fields.args or ()), function)
+
+
+def _convention(key: str, fields: CheckerRecord) -> Convention:
+    known = ", ".join(Convention)
+    if fields.convention is not None:
+        if fields.convention.strip().lower() not in list(Convention):
+            raise ValueError(f"unknown convention {quote(fields.convention)} of {key!r}; use one of: {known}")
+        return Convention(fields.convention.strip().lower())
+    source = fields.source
+    if re.search(r"\bregister(?:TestlibCmd|Interaction)\b", source):
+        return Convention.TESTLIB
+    is_function = "argv" not in source and not _INCLUDE.search(source) and _only_function(source) is not None
+    if fields.entry_point is not None or is_function:
+        return Convention.FUNCTION
+    if re.search(r"(?:(?i:exit)\w*[ \t]*[(=][ \t]*|return )42\b", "".join([source, *(fields.files or {}).values()])):
+        return Convention.KATTIS
+    raise ValueError(
+        f'{key!r} does not show how it is called; write {{"source": …, "convention": …}} with one of: {known}'
+    )
+
+
+def _only_function(source: str) -> str | None:
+    """The function that has a usual name, or else the only one."""
+    defined: list[str] = _FUNCTION.findall(source)
+    return next((name for name in _USUAL_NAMES if name in defined), defined[0] if len(defined) == 1 else None)
