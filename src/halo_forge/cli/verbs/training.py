@@ -19,7 +19,9 @@ Model = Annotated[
 ]
 Seed = Annotated[int, typer.Option(help="Of the split, the samples and the training.")]
 LearningRate = Annotated[float | None, typer.Option(help="At its highest.", show_default="by the width of the model")]
-Epochs = Annotated[float, typer.Option(help="Passes over what was kept.")]
+Epochs = Annotated[
+    float, typer.Option(help="Passes over what was kept. Few examples get more, up to 10, to reach 30 steps.")
+]
 BatchSize = Annotated[int, typer.Option(help="Samples an optimiser step.")]
 MicroBatch = Annotated[int, typer.Option(help="Of them at once in memory.")]
 Rank = Annotated[int, typer.Option(help="Of the adapter (LoRA).")]
