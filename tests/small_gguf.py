@@ -26,6 +26,9 @@ _OPENING = {"Ġa": 0.45, "Ġb": 0.2, "Ġc": 0.06, "Ġd": 0.05, "Ġe": 0.05, **di
 _FOLLOWING = {"Ġa": {"Ġreturn": 0.9, "Ġb": 0.1}, "Ġreturn": {"Ċ": 1.0}, "Ċ": {"def": 0.8, "for": 0.2}}
 _NEVER = -20.0  # log-probability of the other tokens
 
+Shares = Mapping[str, Mapping[str, float]]
+"""Token -> the shares of the tokens that follow it. The first entry, for ``""``, is for all other tokens."""
+
 
 class Reader(gguf.GGUFReader):
     """The same in a third of the time: slices of plain arrays cost less than those of mapped files."""
@@ -79,14 +82,20 @@ def _read(source: Path) -> Reader:
     return Reader(source)
 
 
-def _with_first_words(source: Path, tensors: Mapping[str, Any], place: Path, kind: gguf.GGMLQuantizationType) -> Path:
+def _with_first_words(
+    source: Path,
+    tensors: Mapping[str, Any],
+    place: Path,
+    kind: gguf.GGMLQuantizationType,
+    changed: Mapping[str, Any] | None = None,
+) -> Path:
     """A small model with the first `WORDS` tokens of `source`."""
     reader = _read(source)
     lists = {name: reader.fields[f"tokenizer.ggml.{name}"].contents() for name in ("tokens", "token_type", "merges")}
     tokens = lists["tokens"][:WORDS]
     short = {"tokens": tokens, "token_type": lists["token_type"][:WORDS]}
     short["merges"] = first_merges(set(tokens), lists["merges"])
-    settings = _SETTINGS | {f"tokenizer.ggml.{name}": value for name, value in short.items()}
+    settings = _SETTINGS | {f"tokenizer.ggml.{name}": value for name, value in short.items()} | dict(changed or {})
     return rewritten(reader, ((f"{name}.weight", tensor) for name, tensor in tensors.items()), place, settings, kind)
 
 
@@ -121,14 +130,22 @@ def _shapes() -> dict[str, tuple[int, ...]]:
     }
 
 
-def talkative_gguf(source: Path, place: Path) -> Path:
-    """A model that writes tokens with the shares above."""
+def talkative_gguf(
+    source: Path,
+    place: Path,
+    shares: Shares | None = None,
+    renamed: Mapping[str, str] | None = None,
+    template: str = "",
+) -> Path:
+    """A model that writes tokens with the shares above, or with these, and may have other tokens and a template."""
+    tokens = [(renamed or {}).get(token, token) for token in _tokens(source)]
     tensors = {name: np.full(shape, len(shape) == 1, dtype=np.float32) for name, shape in _shapes().items()}
-    tensors["token_embd"], tensors["output"] = talkative(_tokens(source))
-    return _with_first_words(source, tensors, place, gguf.GGMLQuantizationType.F32)
+    tensors["token_embd"], tensors["output"] = talkative(tokens, shares)
+    changed = {"tokenizer.ggml.tokens": tokens} | ({"tokenizer.chat_template": template} if template else {})
+    return _with_first_words(source, tensors, place, gguf.GGMLQuantizationType.F32, changed)
 
 
-def talkative(tokens: Sequence[str]) -> tuple[Any, Any]:
+def talkative(tokens: Sequence[str], shares_after: Shares | None = None) -> tuple[Any, Any]:
     """Embeddings and output weights of a model whose layers add nothing, so that the last token decides alone.
 
     Each token in `_FOLLOWING` has a dimension of its own, and all others share the first.
@@ -137,7 +154,7 @@ def talkative(tokens: Sequence[str]) -> tuple[Any, Any]:
     embeddings, output = np.zeros((2, len(tokens), WIDTH), dtype=np.float32)
     embeddings[:, 0] = 1.0
     output[:] = _NEVER
-    for state, (last, shares) in enumerate({"": _OPENING, **_FOLLOWING}.items()):
+    for state, (last, shares) in enumerate((shares_after or {"": _OPENING, **_FOLLOWING}).items()):
         if last:
             embeddings[numbers[last]] = np.eye(WIDTH)[state]
         for token, share in shares.items():

@@ -17,7 +17,7 @@ from tokenizers.pre_tokenizers import ByteLevel
 
 from halo_forge.models.base import GenerationRequest, Sampler, SamplingSettings
 from halo_forge.types import Language, Problem, PromptStyle, Sample
-from small_gguf import WORDS, first_merges, talkative
+from small_gguf import WORDS, Shares, first_merges, talkative
 
 GREEDY = SamplingSettings(temperature=0.0, max_tokens=24, prompt_style=PromptStyle.COMPLETION, stop=("\0",))
 SMALL: dict[str, Any] = {
@@ -68,11 +68,11 @@ def short_tokenizer(source: Path, place: Path) -> None:
     (place / "tokenizer.json").write_text(json.dumps(read))
 
 
-def talkative_model(tokenizer: Path, place: Path) -> None:
+def talkative_model(tokenizer: Path, place: Path, shares: Shares | None = None) -> None:
     """What `talkative_gguf` is, for transformers."""
     model = small_model("llama", tokenizer, place)
     words = json.loads((place / "tokenizer.json").read_text())["model"]["vocab"]
-    embeddings, output = talkative(sorted(words, key=words.__getitem__))
+    embeddings, output = talkative(sorted(words, key=words.__getitem__), shares)
     with torch.no_grad():
         for name, weights in model.named_parameters():
             weights.fill_("norm" in name)

@@ -20,7 +20,7 @@ import pytest
 from fixtures_models import LLAMA_KEY, llama_serving
 from halo_forge.errors import EngineError
 from halo_forge.models.base import FewShot, GenerationRequest, Sampler, SamplingSettings, sample_seed
-from halo_forge.models.llamacpp import LlamaCppSampler
+from halo_forge.models.llamacpp import LlamaCppSampler, library
 from halo_forge.models.openai.address import parse_address
 from halo_forge.models.openai.sampler import OpenAISampler
 from halo_forge.models.scripted import ScriptedSampler
@@ -122,6 +122,7 @@ def opener(request: pytest.FixtureRequest, engine: str) -> Iterator[Opener]:
 REAL = ("llamacpp", "openai", "transformers", "openvino", "vllm")
 every_engine = pytest.mark.parametrize("engine", ["scripted", *REAL])
 every_model = pytest.mark.parametrize("engine", REAL)
+own_engines = pytest.mark.parametrize("engine", [engine for engine in REAL if engine != "openai"])
 only_llamacpp = pytest.mark.parametrize("engine", ["llamacpp"])
 
 
@@ -291,6 +292,23 @@ def test_a_tiny_nucleus_is_greedy(opener: Opener) -> None:
     assert texts(drawn(opener(replace(SETTINGS, temperature=2.0, top_p=1e-6)), request)) == greedy
 
 
+@own_engines
+def test_top_k_keeps_so_many_tokens(opener: Opener) -> None:
+    settings = replace(SETTINGS, max_tokens=1, temperature=1.0, top_p=1.0, prompt_style=PromptStyle.COMPLETION)
+    for top_k, kept in ((1, {" a"}), (2, {" a", " b"})):
+        samples = drawn(opener(replace(settings, top_k=top_k)), GenerationRequest(CODE, 0, 32))
+        assert set(texts(samples).values()) == kept
+
+
+@own_engines
+@pytest.mark.parametrize("penalty", [{"presence_penalty": 2.0}, {"repetition_penalty": 3.0}], ids=str)
+def test_a_penalty_keeps_a_token_from_coming_again(opener: Opener, penalty: dict[str, Any]) -> None:
+    settings = replace(SETTINGS, max_tokens=5, temperature=0.0, prompt_style=PromptStyle.COMPLETION, stop=("\0",))
+    request = GenerationRequest(replace(CODE, prompt="x"), 0, 1)
+    assert drawn(opener(settings), request)["code", 0].text == " a return\ndef a"
+    assert drawn(opener(replace(settings, **penalty)), request)["code", 0].text == " a return\ndef b"
+
+
 @every_model
 def test_a_completion_ends_at_a_stop_sequence(opener: Opener) -> None:
     settings = replace(SETTINGS, max_tokens=60, prompt_style=PromptStyle.COMPLETION)
@@ -420,12 +438,29 @@ def test_the_server_says_what_llama_cpp_says_in_process(
         assert drawn(outside, *requests) == said  # a server does not say how much of it was thinking
 
 
+def test_a_gpu_build_of_llama_cpp_is_not_treated_as_a_processor(
+    small_file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def opened(*free_bytes: int) -> LlamaCppSampler:
+        monkeypatch.setattr(library, "gpus", lambda: [library.Gpu(f"Vulkan{i}", n) for i, n in enumerate(free_bytes)])
+        return LlamaCppSampler(small_file, SETTINGS, LONGEST_PROMPT)
+
+    plain, large, small = opened(), opened(2**30, 2**30), opened(2**20)
+    assert (plain.on_processors, plain.info.deterministic, plain._slots) == (True, True, 16)
+    assert (large.on_processors, large.info.deterministic, large._slots, small._slots) == (False, False, 64, 1)
+    assert "Vulkan" in large.info.engine_version
+    params = library.parameters(small_file, 256, 1, on_gpu=True)
+    assert (params.n_gpu_layers, params.flash_attn_type.name) == (-1, "LLAMA_FLASH_ATTN_TYPE_AUTO")
+    with contextlib.closing(large):  # these settings work, if only on the processor
+        assert len(drawn(large, *(GenerationRequest(problem, 0, 20) for problem in PROBLEMS))) == 80
+
+
 @only_llamacpp
 def test_its_port_is_closed_to_others(opener: Opener) -> None:
     sampler = opener(SETTINGS)
     drawn(sampler, GenerationRequest(PROBLEMS[0], 0, 1))
     assert isinstance(sampler, LlamaCppSampler)
-    address = sampler._server.listening_address
+    address = sampler._model.server.listening_address
     assert address.startswith("http://127.0.0.1:")
     with pytest.raises(urllib.error.HTTPError, match="401") as caught:
         urllib.request.urlopen(f"{address}/props")

@@ -24,8 +24,9 @@ pytest.importorskip("gguf", reason="the model cannot be unpacked for transformer
 
 import peft
 import torch
+import transformers
 
-from halo_forge.models.generation_loop import sample_tokens
+from halo_forge.models.token_choice import penalized, sample_tokens
 from halo_forge.models.transformers.sampler import TransformersSampler
 from halo_forge.models.transformers.slots import Slots, prefill
 from small_models import ARCHITECTURES, GREEDY, assert_follows_generate, samples_of, small_model, talker
@@ -85,10 +86,10 @@ def test_top_p_keeps_the_smallest_sufficient_set() -> None:
     logits = torch.tensor(shares).log().repeat(100, 1)
     uniforms = [(i + 0.5) / 100 for i in range(100)]
     for top_p, expected in ((1.0, [50, 20, 20, 10]), (0.65, [71, 29, 0, 0])):
-        chosen = sample_tokens(logits, 1.0, top_p, uniforms)
+        chosen = sample_tokens(logits, SamplingSettings(1.0, top_p), uniforms)
         counts = sorted((chosen.count(token) for token in range(4)), reverse=True)
         assert counts == pytest.approx(expected, abs=1)
-    assert sample_tokens(logits[:2], 0.0, 1.0, [0.9, 0.1]) == [0, 0]
+    assert sample_tokens(logits[:2], SamplingSettings(0.0), [0.9, 0.1]) == [0, 0]
 
 
 def test_a_nearly_flat_distribution_is_drawn_from_as_a_whole() -> None:
@@ -98,8 +99,38 @@ def test_a_nearly_flat_distribution_is_drawn_from_as_a_whole() -> None:
     shares = row.softmax(0).cumsum(0)
     for top_p, mass in ((1.0, 1.0), (0.5, float(shares[shares < 0.5].max()))):
         expected = [int((shares <= u * mass).sum()) for u in uniforms]
-        chosen = sample_tokens(row.float().repeat(1000, 1), 1.0, top_p, uniforms)
+        chosen = sample_tokens(row.float().repeat(1000, 1), SamplingSettings(1.0, top_p), uniforms)
         assert chosen == pytest.approx(expected, abs=1)
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [{"top_k": 5}, {"top_k": 200}, {"top_k": 20, "top_p": 0.8}, {"top_k": 10**6}, {"repetition_penalty": 1.5}],
+    ids=str,
+)
+def test_tokens_are_drawn_as_from_the_processors_of_transformers(changes: dict[str, Any]) -> None:
+    settings = replace(SamplingSettings(temperature=1.3, top_p=1.0), **changes)
+    row = torch.randn(1, 500, generator=torch.Generator().manual_seed(0))
+    prompt, answer = list(range(100)), list(range(50, 200))
+    theirs = transformers.LogitsProcessorList(
+        [
+            transformers.RepetitionPenaltyLogitsProcessor(settings.repetition_penalty or 1.0),
+            transformers.TemperatureLogitsWarper(settings.temperature),
+            transformers.TopKLogitsWarper(settings.top_k or 500),
+            transformers.TopPLogitsWarper(settings.top_p),
+        ]
+    )
+    shares = theirs(torch.tensor([prompt + answer]), row.clone()).softmax(-1)[0]
+    draws = 2000
+    logits = penalized(row, settings, [prompt], [answer]).repeat(draws, 1)
+    chosen = torch.tensor(sample_tokens(logits, settings, [(i + 0.5) / draws for i in range(draws)]))
+    assert (shares[chosen] > 0).all()
+    assert (chosen.bincount(minlength=500) - draws * shares).abs().max() <= 1
+
+
+def test_the_presence_penalty_counts_the_answer_once_and_not_the_prompt() -> None:
+    logits = penalized(torch.zeros(2, 4), SamplingSettings(presence_penalty=1.5), [[0], [0]], [[1, 1, 2], []])
+    assert logits.tolist() == [[0, -1.5, -1.5, 0], [0, 0, 0, 0]]
 
 
 OUT_OF_MEMORY = """

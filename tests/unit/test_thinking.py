@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from halo_forge.models.prompting import is_thinking_still, think_tokens
+from halo_forge.models.prompting import think_tokens, truncate_at_stop
 from halo_forge.types import Language, Outcome, Problem, Sample
 from halo_forge.verifiers.extract import THINKING_CUT, Refusal, extract_program
 
@@ -20,6 +20,7 @@ PROBLEM = Problem("p", "Print 1.", Language.PYTHON)
         (["\n<think>", "a", " b"], 3, 3),
         (["code", " <think>", "</think>"], 3, 0),
         ([], 0, 0),
+        (["[THINK]", "a", "[/THINK]", "code"], 4, 3),
         (["<think>", "\U0001f600", "</think>", "x"], 6, None),  # three tokens made one character
     ],
 )
@@ -27,10 +28,17 @@ def test_tokens_of_thinking(pieces: list[str], n_tokens: int, thought: int | Non
     assert think_tokens(pieces, n_tokens) == thought
 
 
-def test_thinking_still() -> None:
-    assert is_thinking_still("<think>\nhm")
-    assert not is_thinking_still("<think>\nhm</think>")
-    assert not is_thinking_still("hm")
+@pytest.mark.parametrize(
+    ("text", "cut"),
+    [
+        ("a ### b", "a "),
+        ("<think>a ### b", None),
+        ("[THINK]a ### b[/THINK]c", None),
+        ("<|channel>thought\n###<channel|>c ### d", "<|channel>thought\n###<channel|>c "),
+    ],
+)
+def test_a_stop_sequence_cuts_only_the_answer(text: str, cut: str | None) -> None:
+    assert truncate_at_stop(text, ["###"]) == cut
 
 
 @pytest.mark.parametrize(

@@ -15,12 +15,20 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field, replace
 from itertools import islice
-from typing import Any, Protocol
+from typing import Any, Literal, Protocol, get_args
 
 from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.types import JSONObject, Problem, PromptStyle, Sample
 
 SEED_SPACE = 2**31  # within the range of seeds that every engine accepts
+ReasoningEffort = Literal["none", "minimal", "low", "medium", "high", "xhigh", "max"]
+REASONING_EFFORTS = get_args(ReasoningEffort)
+OFF: dict[str, float] = {
+    "top_k": 0,
+    "presence_penalty": 0.0,
+    "repetition_penalty": 1.0,
+}
+"""The truncations and penalties that are off by default, each with the value at which it changes nothing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +85,11 @@ class SamplingSettings:
     # those that are not sent to a server, which applies defaults that it does not show
     left_to_server: tuple[str, ...] | None = None
 
+    def __post_init__(self) -> None:
+        for name, neutral in OFF.items():  # so that two ways to say "off" are the same run
+            if getattr(self, name) == neutral:
+                object.__setattr__(self, name, None)
+
     @property
     def template_arguments(self) -> JSONObject:
         """The variables for a chat template. Templates ignore those that they do not know."""
@@ -91,6 +104,10 @@ class SamplingSettings:
     def max_total_tokens(self) -> int:
         """Limit on generated tokens per sample, thinking and answer together."""
         return self.max_tokens if self.think_budget is None else self.max_tokens + self.think_budget
+
+    def in_use(self, names: Iterable[str]) -> JSONObject:
+        """Those of the named settings that are set."""
+        return {name: value for name in names if (value := getattr(self, name)) is not None}
 
     def of(self, problem: Problem) -> SamplingSettings:
         """The settings for `problem`: its own settings override the run's."""

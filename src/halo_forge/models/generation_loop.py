@@ -2,7 +2,7 @@
 
 A free slot goes to the next sample at once, and a prompt is processed once for all of its samples. Each sample has its
 own random numbers and the sampling settings of its problem. When a sample has used up its budget for thinking, the
-tokens of the closing tag replace the sampled ones. When memory runs out, the loop continues with half of the slots and
+tokens of the closing mark replace the sampled ones. When memory runs out, the loop continues with half of the slots and
 restarts the unfinished samples, which gives the same texts.
 
 The model itself is behind the protocol `Decoder`.
@@ -19,18 +19,16 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-import torch
-
 from halo_forge.errors import EngineError
 from halo_forge.models.base import GenerationRequest, ModelInfo, SamplingSettings, sample_seed, split_requests
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.prompting import is_thinking_still, stop_sequences
+from halo_forge.models.prompting import stop_sequences
+from halo_forge.models.token_choice import penalized, sample_tokens
 from halo_forge.types import FinishReason, Problem, Sample
 
 _log = logging.getLogger(__name__)
 
 _OUT_OF_MEMORY = ("can't allocate memory", "out of memory", "bad_alloc")  # from allocators without their own exceptions
-_CANDIDATES = 128  # nearly always enough for the nucleus; sorting the whole vocabulary costs more than the model
 
 
 class Slots(Protocol):
@@ -107,7 +105,6 @@ class _Sequence:
     settings: SamplingSettings  # the settings for its problem
     stops: tuple[str, ...]
     random: random.Random
-    think_limit: int | None  # how many tokens of the answer may be thinking; `None` means all
     answer: list[int] = field(default_factory=list)
     forced: deque[int] = field(default_factory=deque)  # the next tokens of the answer, which replace the sampled ones
 
@@ -174,20 +171,18 @@ class _GenerationLoop:
         self._slots.place(len(self._running), prefilled, min(context, len(tokens) + settings.max_total_tokens))
         stops = stop_sequences(problem, settings, self._tokenizer.style)
         seed = sample_seed(settings.seed, problem, request.first_index)
-        limit = self._tokenizer.think_limit(tokens, settings.think_budget)
-        self._running.append(_Sequence(request, tokens, settings, stops, random.Random(seed), limit))
+        self._running.append(_Sequence(request, tokens, settings, stops, random.Random(seed)))
 
     def _step(self) -> None:
         assert self._slots is not None
         running, tokenizer = self._running, self._tokenizer
         inputs = [sequence.answer[-1] if sequence.answer else sequence.prompt[-1] for sequence in running]
         logits = self._slots.step(inputs, [sequence.position for sequence in running])
+        logits = penalized(logits, self._settings, [s.prompt for s in running], [s.answer for s in running])
         for sequence, token in zip(running, _next_tokens(logits, running), strict=True):
-            prompt, answer = sequence.prompt, sequence.answer
-            if len(answer) == sequence.think_limit and is_thinking_still(
-                tokenizer.think_prefix(prompt) + tokenizer.decode(prompt, answer)
-            ):
-                sequence.forced.extend(tokenizer.think_end_tokens())
+            answer, budget = sequence.answer, sequence.settings.think_budget
+            if budget is not None and not sequence.forced:
+                sequence.forced.extend(tokenizer.closing_tokens(sequence.prompt, answer, budget))
             answer.append(sequence.forced.popleft() if sequence.forced else token)
         for slot in reversed(range(len(running))):
             if (sample := self._finished_sample(running[slot])) is None:
@@ -228,53 +223,15 @@ class _GenerationLoop:
 
 
 def _next_tokens(logits: Any, running: list[_Sequence]) -> list[int]:
-    """The next token of each row. Rows are grouped by temperature and top-p."""
+    """The next token of each row. Rows are grouped by temperature and top-p, which a problem may set itself."""
     uniforms = [sequence.random.random() for sequence in running]
     groups: dict[tuple[float, float], list[int]] = {}
     for row, sequence in enumerate(running):
         groups.setdefault((sequence.settings.temperature, sequence.settings.top_p), []).append(row)
     chosen = [0] * len(running)
-    for (temperature, top_p), rows in groups.items():
-        tokens = sample_tokens(
-            logits if len(groups) == 1 else logits[rows], temperature, top_p, [uniforms[row] for row in rows]
-        )
+    for rows in groups.values():
+        settings = running[rows[0]].settings
+        tokens = sample_tokens(logits if len(groups) == 1 else logits[rows], settings, [uniforms[row] for row in rows])
         for row, token in zip(rows, tokens, strict=True):
             chosen[row] = token
     return chosen
-
-
-@torch.inference_mode()
-def sample_tokens(logits: Any, temperature: float, top_p: float, uniforms: list[float]) -> list[int]:
-    """Choose the next token of each row: apply temperature, then top-p, then draw with the row's own random number.
-
-    Order and rule are those of transformers' own warpers: the nucleus is the smallest set of the most probable tokens
-    whose total probability is at least `top_p`. A row's choice does not depend on the other rows.
-
-    Args:
-        logits: shape (rows, vocabulary).
-        temperature: 0 takes the most probable token.
-        uniforms: one number from [0, 1) per row; ignored if `temperature` is 0.
-    """
-    if temperature == 0.0:
-        tokens = logits.argmax(-1)
-    else:
-        scaled = logits.float() / temperature
-        total = scaled.logsumexp(-1, keepdim=True)
-        draws = torch.tensor(uniforms, dtype=torch.float64, device=scaled.device)
-        tokens, missing = _draw(scaled, total, top_p, draws, min(_CANDIDATES, scaled.shape[-1]))
-        if bool(missing.any()):
-            rows = missing.nonzero()[:, 0]
-            tokens[rows], _ = _draw(scaled[rows], total[rows], top_p, draws[rows], scaled.shape[-1])
-    listed: list[int] = tokens.tolist()
-    return listed
-
-
-def _draw(scaled: Any, total: Any, top_p: float, draws: Any, count: int) -> tuple[Any, Any]:
-    """One token per row from its `count` most probable ones, and a mask of the rows for which `count` is too small."""
-    best, ids = scaled.topk(count, dim=-1)
-    mass = (best - total).double().exp().cumsum(-1)
-    last = (mass < top_p).sum(-1)  # index of the last token in the nucleus
-    nucleus = mass.gather(-1, last.clamp(max=count - 1)[:, None])[:, 0] if top_p < 1 else torch.ones_like(draws)
-    index = (mass <= (draws * nucleus)[:, None]).sum(-1)
-    missing = last >= count if top_p < 1 else index >= count
-    return ids.gather(-1, index.clamp(max=count - 1)[:, None])[:, 0], missing

@@ -7,6 +7,7 @@ Only single values are read. Arrays are skipped, so that a large vocabulary cost
 from __future__ import annotations
 
 import struct
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
@@ -17,6 +18,7 @@ _UINT32, _STRING, _ARRAY, _UINT64 = 4, 8, 9, 10
 _FORMATS = {0: "<B", 1: "<b", 2: "<H", 3: "<h", 4: "<I", 5: "<i", 6: "<f", 7: "<?", 10: "<Q", 11: "<q", 12: "<d"}
 _LONGEST_STRING = 64 * 1024 * 1024
 _PLAIN_FLOATS = (0, 1)  # of llama.cpp's `llama_ftype`
+_SAMPLING = "general.sampling."
 _CACHE_BYTES = 2  # bytes per cached value: llama.cpp stores keys and values as 16-bit floats
 
 
@@ -26,9 +28,15 @@ class GGUFHeader:
 
     architecture: str
     context_length: int | None  # the context that it was trained for, in tokens; `None` if the file does not say
-    has_chat_template: bool  # whether it is a chat model
+    chat_template: str | None  # `None` for a base model
     cache_bytes_per_token: int  # size of the keys and values, all layers together (an upper bound if layers differ)
     has_plain_floats: bool  # whether most weights are float32 or float16
+    sampling: Mapping[str, Any]  # its own sampling settings, under llama.cpp's names
+
+    @property
+    def has_chat_template(self) -> bool:
+        """Whether it is a chat model."""
+        return self.chat_template is not None
 
 
 def read_header(path: Path) -> GGUFHeader:
@@ -54,9 +62,10 @@ def read_header(path: Path) -> GGUFHeader:
     return GGUFHeader(
         architecture=architecture,
         context_length=context if context > 0 else None,
-        has_chat_template="tokenizer.chat_template" in values,
+        chat_template=values.get("tokenizer.chat_template"),
         cache_bytes_per_token=number("block_count", 1) * number("attention.head_count_kv", heads) * size * _CACHE_BYTES,
         has_plain_floats=values.get("general.file_type", 0) in _PLAIN_FLOATS,
+        sampling={name.removeprefix(_SAMPLING): value for name, value in values.items() if name.startswith(_SAMPLING)},
     )
 
 

@@ -6,13 +6,14 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Any
 
+from halo_forge import thinking
 from halo_forge.errors import ModelError, first_line
 from halo_forge.models import prompting
 from halo_forge.models.base import GenerationRequest, SamplingSettings, sample_seed
-from halo_forge.models.prompting import THINK_END, THINK_START
-from halo_forge.types import FinishReason, Problem, PromptStyle, Sample
+from halo_forge.types import FinishReason, JSONObject, Problem, PromptStyle, Sample
 
 _CONTEXT = 8  # preceding tokens that may affect how a text's first token is decoded (a leading space)
+_MARK_TOKENS = 32  # enough for any mark that opens the thinking, even if each character is a token
 
 
 class PromptTokenizer:
@@ -38,6 +39,10 @@ class PromptTokenizer:
         self.eos_token_ids = frozenset(eos_token_ids | own | turn_end)
         preferred = turn_end if self.style is PromptStyle.CHAT else own
         self.eos_token_id = min(preferred or self.eos_token_ids, default=None)
+        special = _special_tokens(tokenizer)
+        marks = {token for token, text in special.items() if thinking.is_mark(text)} - self.eos_token_ids
+        self._dropped = special.keys() - marks if marks else None  # `None` lets the tokenizer drop all special tokens
+        prompting.check_switches(settings, self._render_with, place)
 
     def render(self, problem: Problem) -> str:
         """The whole prompt as text, special tokens included."""
@@ -50,17 +55,31 @@ class PromptTokenizer:
         is_begun = bool(prompting.answer_start(problem, self._settings))
         return self._apply_template(messages, whose, "see --system-prompt", tokenize=tokenize, is_begun=is_begun)
 
+    def _render_with(self, messages: list[dict[str, str]], variables: JSONObject, whose: str) -> str:
+        return str(self._apply_template(messages, whose, "see its model card", tokenize=False, variables=variables))
+
     def _apply_template(
-        self, messages: list[dict[str, str]], whose: str, advice: str, *, tokenize: bool, is_begun: bool = False
-    ) -> Any:  # fmt: skip
+        self,
+        messages: list[dict[str, str]],
+        whose: str,
+        advice: str,
+        *,
+        tokenize: bool,
+        is_begun: bool = False,
+        variables: JSONObject | None = None,
+    ) -> Any:
         """The text or the tokens of a conversation up to what the model writes.
 
         Args:
             is_begun: whether the last message is the beginning of the model's answer.
+            variables: for the template, instead of those of the settings.
         """
         end = {"continue_final_message": True} if is_begun else {"add_generation_prompt": True}
+        arguments = self._settings.template_arguments if variables is None else variables
         try:
-            return self._tokenizer.apply_chat_template(messages, tokenize=tokenize, return_dict=False, **end)
+            return self._tokenizer.apply_chat_template(
+                messages, tokenize=tokenize, return_dict=False, **end, **arguments
+            )
         except Exception as error:  # a template is third-party code and may raise anything
             raise ModelError(f"the chat template refused {whose}: {first_line(error)}; {advice}") from error
 
@@ -91,29 +110,43 @@ class PromptTokenizer:
         return ids
 
     def decode(self, prompt: Sequence[int], answer: Sequence[int]) -> str:
-        """The text of `answer`, without special tokens."""
+        """The text of `answer`, without special tokens other than the marks around thinking."""
         before = list(prompt[-_CONTEXT:])
         head, whole = self._decode_ids(before), self._decode_ids([*before, *answer])
         return whole.removeprefix(head) if whole.startswith(head) else self._decode_ids(answer)
 
     def _decode_ids(self, ids: Sequence[int]) -> str:
-        return str(self._tokenizer.decode(list(ids), skip_special_tokens=True, clean_up_tokenization_spaces=False))
+        dropped = self._dropped
+        kept = list(ids) if dropped is None else [token for token in ids if token not in dropped]
+        skip = dropped is None
+        return str(self._tokenizer.decode(kept, skip_special_tokens=skip, clean_up_tokenization_spaces=False))
 
     def think_prefix(self, prompt: Sequence[int]) -> str:
-        """The opening tag that a chat template put at the end of the prompt. It belongs to the answer's thinking."""
-        tail = self._decode_ids(prompt[-_CONTEXT:])
-        by_template = self.style is PromptStyle.CHAT and tail.rstrip().endswith(THINK_START)
-        return tail[tail.rindex(THINK_START) :] if by_template else ""
+        """The opening mark that a chat template put at the end of the prompt. It belongs to the answer's thinking."""
+        if self.style is not PromptStyle.CHAT:
+            return ""
+        return thinking.opened_by(self._decode_ids(prompt[-_MARK_TOKENS:]))
 
-    def think_end_tokens(self) -> list[int]:
-        """The tokens that are inserted to end the model's thinking."""
-        return self.encode_answer(f"\n{THINK_END}\n\n")
+    def whole_text(self, prompt: Sequence[int], answer: Sequence[int]) -> str:
+        """The text of `answer`, after the mark with which the chat template opened its thinking."""
+        return self.think_prefix(prompt) + self.decode(prompt, answer)
 
-    def think_limit(self, prompt: Sequence[int], budget: int | None) -> int | None:
-        """The number of tokens after which thinking is ended. An opening tag written by the model is not counted."""
-        if budget is None or self.think_prefix(prompt):
-            return budget
-        return budget + len(self.encode_answer(THINK_START))
+    def closing_tokens(self, prompt: Sequence[int], answer: Sequence[int], budget: int) -> list[int]:
+        """The tokens that end the thinking, if it has used up its budget now. An opening mark is not counted."""
+        if not budget <= len(answer) <= budget + _MARK_TOKENS:
+            return []
+        text = self.whole_text(prompt, answer)
+        marks = thinking.marks_of(text)
+        if marks is None or not thinking.is_thinking_still(text):
+            return []
+        opening = 0 if self.think_prefix(prompt) else len(self._encode_marks(marks.start))
+        return self._encode_marks(marks.closing) if len(answer) >= budget + opening else []
+
+    def _encode_marks(self, text: str) -> list[int]:
+        """Like `encode_answer`. Mistral's own tokenizer never reads a text as a special token."""
+        if self._is_mistrals and (token := self._tokenizer.convert_tokens_to_ids(text)) != self._tokenizer.unk_token_id:
+            return [token]
+        return self.encode_answer(text)
 
     def cut_at_stop(self, prompt: Sequence[int], answer: Sequence[int], stops: Sequence[str]) -> str | None:
         """The text before the first of `stops`, if the last token of `answer` completed one."""
@@ -121,7 +154,8 @@ class PromptTokenizer:
         tail = self._decode_ids(answer[-reach:])  # decoding the whole text each time would get slower and slower
         if not any(stop in tail for stop in stops):
             return None
-        return prompting.truncate_at_stop(self.decode(prompt, answer), stops)
+        cut = prompting.truncate_at_stop(self.whole_text(prompt, answer), stops)
+        return None if cut is None else cut.removeprefix(self.think_prefix(prompt))
 
     def to_sample(
         self, request: GenerationRequest, prompt: Sequence[int], answer: Sequence[int], text: str, reason: FinishReason
@@ -130,10 +164,10 @@ class PromptTokenizer:
         problem, index = request.problem, request.first_index
         prefix = self.think_prefix(prompt) if answer else ""
         think_tokens = 0
-        if prompting.thinks(prefix + self.decode(prompt, answer)):
-            # the fewest tokens that contain the closing tag, or all tokens if it is missing
+        if thinking.thinks(prefix + self.decode(prompt, answer)):
+            # the fewest tokens that contain the closing mark, or all tokens if it is missing
             think_tokens = bisect_left(
-                range(len(answer)), True, key=lambda n: THINK_END in self.decode(prompt, answer[:n])
+                range(len(answer)), True, key=lambda n: bool(thinking.answer_start(self.whole_text(prompt, answer[:n])))
             )
         return Sample(
             problem.id, index, prefix + text, prompting.sample_form(problem, self.style), reason, len(answer),
@@ -152,3 +186,13 @@ class PromptTokenizer:
             return set()
         after = self.encode_answer(text.rpartition(answer)[2].strip())
         return set(after[:1]) & set(self._tokenizer.all_special_ids)
+
+
+def _special_tokens(tokenizer: Any) -> dict[int, str]:
+    """The tokens that ``skip_special_tokens`` drops, by id."""
+    named = list(tokenizer.all_special_ids)
+    added = getattr(tokenizer, "added_tokens_decoder", None)  # Mistral's own tokenizer has none
+    special = (
+        {number: str(token) for number, token in added.items() if token.special} if isinstance(added, dict) else {}
+    )
+    return special | dict(zip(named, tokenizer.convert_ids_to_tokens(named), strict=True))

@@ -1,4 +1,4 @@
-"""Build the prompt for a problem, with the same wording for every engine, and detect the thinking before an answer.
+"""Build the prompt for a problem, with the same wording for every engine, and find where an answer is cut.
 
 A chat model gets messages, which its own chat template turns into text. A base model gets text to continue. Solved
 examples (`SamplingSettings.few_shot`) are earlier turns of the conversation, or precede the text. They are formatted
@@ -7,19 +7,21 @@ like the problem itself.
 A protocol (`SamplingSettings.protocol`) brings its own wording. It may also begin a chat model's answer, which is then
 the last message, for the model to continue.
 
-Limits: the engine has to find out whether a model is a chat model. Models that mark their thinking differently from
-``<think> … </think>`` are treated as models that do not think.
+Limits: the engine has to find out whether a model is a chat model.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from typing import Any
 
+from halo_forge import thinking
 from halo_forge.errors import ModelError
-from halo_forge.models.base import SamplingSettings
-from halo_forge.types import Language, Problem, PromptStyle, SampleForm
+from halo_forge.models.base import REASONING_EFFORTS, SamplingSettings
+from halo_forge.types import JSONObject, Language, Problem, PromptStyle, SampleForm
 
-THINK_START, THINK_END = "<think>", "</think>"
+THINK_START = thinking.THINK.start
 _TEMPLATE_TOKENS = 512  # allowance for what a chat template adds to a prompt
 
 # A function that a base model continues ends at the next unindented statement (Chen et al. 2021).
@@ -34,9 +36,49 @@ def style_of(settings: SamplingSettings, model_style: PromptStyle) -> PromptStyl
         raise ModelError(
             f"--protocol {protocol.name} is for models that chat, and this one continues text; leave it out"
         )
-    if style is PromptStyle.COMPLETION and settings.think_budget is not None:
-        raise ModelError("--think-budget is for models that chat, and this one goes on with text; leave it out")
+    of_chat = {
+        "--think-budget": settings.think_budget,
+        "--thinking": settings.thinking,
+        "--reasoning-effort": settings.reasoning_effort,
+    }
+    for option, value in of_chat.items():
+        if style is PromptStyle.COMPLETION and value is not None:
+            raise ModelError(f"{option} is for models that chat, and this one continues text; leave it out")
     return style
+
+
+def check_switches(
+    settings: SamplingSettings, render: Callable[[list[dict[str, str]], JSONObject, str], str], model: str
+) -> None:
+    """Raise `ModelError` if a chat template ignores ``--thinking`` or ``--reasoning-effort``, as templates silently do.
+
+    Args:
+        render: makes the prompt from messages and the template's variables. The third argument is for its message.
+    """
+    if not settings.template_arguments:
+        return
+
+    def prompt(given: SamplingSettings) -> str:
+        return render([{"role": "user", "content": "?"}], given.template_arguments, "--thinking or --reasoning-effort")
+
+    def changed(**changes: Any) -> str | None:
+        try:
+            return prompt(replace(settings, **changes))
+        except ModelError:  # so the template does read the variable
+            return None
+
+    own = prompt(settings)
+    if settings.thinking is not None and changed(thinking=not settings.thinking) == own:
+        has_levels = changed(reasoning_effort="high") != changed(reasoning_effort="none")
+        advice = "give --reasoning-effort instead" if has_levels else "leave the option out"
+        raise ModelError(f"--thinking: the chat template of {model} has no switch for thinking; {advice}")
+    effort = settings.reasoning_effort
+    if effort is not None and changed(reasoning_effort="unknown") == own:
+        # A template may treat all words that it does not know as one of its levels, which it then names.
+        known = [level for level in REASONING_EFFORTS if changed(reasoning_effort=level) not in (own, None)]
+        if not (known and effort in own.lower()):
+            advice = f"give {' or '.join(known)}, or leave the option out" if known else "leave the option out"
+            raise ModelError(f"--reasoning-effort {effort}: the chat template of {model} ignores it; {advice}")
 
 
 def chat_messages(problem: Problem, settings: SamplingSettings) -> list[dict[str, str]]:
@@ -115,8 +157,11 @@ def stop_sequences(problem: Problem, settings: SamplingSettings, style: PromptSt
 
 
 def truncate_at_stop(text: str, stops: Iterable[str]) -> str | None:
-    """The text before the first stop sequence in it, or ``None`` if it contains none."""
-    found = [text.index(stop) for stop in stops if stop in text]
+    """The text before the first stop sequence in its answer, or ``None`` if there is none. Thinking is never cut."""
+    start = thinking.answer_start(text)
+    if start is None:
+        return None
+    found = [at for stop in stops if (at := text.find(stop, start)) >= 0]
     return text[: min(found)] if found else None
 
 
@@ -126,30 +171,17 @@ def sample_form(problem: Problem, style: PromptStyle) -> SampleForm:
     return SampleForm.COMPLETION if continues else SampleForm.SOLUTION
 
 
-def thinks(text: str) -> bool:
-    """Whether an answer begins with thinking, finished or not."""
-    return text.lstrip().startswith(THINK_START)
-
-
-def is_thinking_still(text: str) -> bool:
-    """Whether an unfinished answer is still in its thinking."""
-    return thinks(text) and THINK_END not in text
-
-
 def think_tokens(pieces: Sequence[str], n_tokens: int) -> int | None:
     """The number of thinking tokens, tags included, in a streamed answer; 0 if there is no thinking.
 
     The result is ``None`` if the pieces do not correspond to tokens: a character made of several tokens arrives as one
     piece. The token that ends an answer has no piece.
     """
-    text = "".join(pieces)
-    if not thinks(text):
-        return 0
-    if is_thinking_still(text):
+    remaining = thinking.answer_start("".join(pieces))
+    if remaining is None:
         return n_tokens
-    if len(pieces) not in (n_tokens, n_tokens - 1):
+    if remaining and len(pieces) not in (n_tokens, n_tokens - 1):
         return None
-    remaining = text.index(THINK_END) + len(THINK_END)
     count = 0
     while remaining > 0:
         remaining -= len(pieces[count])

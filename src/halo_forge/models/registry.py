@@ -17,7 +17,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from halo_forge.errors import EngineUnfit, ModelError, did_you_mean, pip_install
-from halo_forge.models.base import Sampler, SamplingSettings, gc_paused, is_url, wait_briefly
+from halo_forge.models.base import OFF, Sampler, SamplingSettings, gc_paused, is_url, wait_briefly
 from halo_forge.models.built_in import MODELS, BuiltInModel
 from halo_forge.models.directories import is_hub_id, model_directory, models_in, short_name
 from halo_forge.models.openai.address import EXAMPLE, Address, api_key, parse_addresses
@@ -38,6 +38,8 @@ EXTRAS: Mapping[str, tuple[str, ...]] = {
 _DIRECTORY_ENGINES = {"openvino": "OpenVinoSampler", "transformers": "TransformersSampler", "vllm": "VllmSampler"}
 _GPU_FILES = ("/proc/driver/nvidia/version", "/dev/kfd", "/dev/dxg")  # of CUDA's, ROCm's and WSL's drivers
 _WITH_OPTIONS = ("vllm",)
+_LATER_SETTINGS = (*OFF, "thinking", "reasoning_effort", "request_fields")  # than the interface of plug-ins
+_IN_PROCESS = ("llamacpp", "scripted", *_DIRECTORY_ENGINES)
 _LONGEST_SHOWN = 200
 
 
@@ -208,10 +210,12 @@ def open_sampler(request: EngineRequest) -> Sampler:
         raise ModelError(f"--concurrency is for servers; {source.engine} sees to it by itself")
     if request.options and source.engine in ENGINES and source.engine not in _WITH_OPTIONS:
         raise ModelError(f"--engine-option is for engine {' or '.join(_WITH_OPTIONS)}; {source.engine} has none")
+    if request.settings.request_fields and source.engine in _IN_PROCESS:
+        raise ModelError(f"--request-field is for servers; engine {source.engine} sends no requests")
     if source.engine not in ENGINES:
         (point,) = entry_points(group=ENTRY_POINTS, name=source.engine)
         open_plugin: Callable[[EngineRequest], Sampler] = point.load()
-        return open_plugin(request)
+        return _checked_plugin(open_plugin(request), request)
     try:
         return _with_engine(request)
     except EngineUnfit as unfit:
@@ -219,6 +223,15 @@ def open_sampler(request: EngineRequest) -> Sampler:
             raise
         _log.warning("%s; taken instead: engine %s", unfit, source.otherwise)
         return _with_engine(replace(request, source=replace(source, engine=source.otherwise)))
+
+
+def _checked_plugin(sampler: Sampler, request: EngineRequest) -> Sampler:
+    """A plug-in's sampler, if it declares all sampling settings in use that it may not know (``sampling_settings``)."""
+    known = getattr(sampler, "sampling_settings", ())
+    if unknown := [name for name in request.settings.in_use(_LATER_SETTINGS) if name not in known]:
+        sampler.close()
+        raise ModelError(f"engine {request.source.engine} cannot apply {' and '.join(unknown)}; leave that out")
+    return sampler
 
 
 def _with_engine(request: EngineRequest) -> Sampler:

@@ -25,10 +25,10 @@ from typing import Annotated
 from pydantic import AfterValidator, BaseModel
 from pydantic_core import PydanticCustomError
 
+from halo_forge import thinking
 from halo_forge.errors import Cancelled, SampleFileError, first_line
 from halo_forge.models.directories import is_hub_id
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.prompting import THINK_END, THINK_START, thinks
 from halo_forge.problems.fields import STRICT, Characters, Text, checked
 from halo_forge.problems.files import Record, Source, open_file, read_records, stem
 from halo_forge.raft.examples import Example, with_end
@@ -161,8 +161,9 @@ def _continue_thinking(tag: str, answer: str) -> str:
 
     An answer with thinking loses its own opening tag. An answer without thinking gets an empty one.
     """
-    if not tag:
+    marks = thinking.marks_of(tag)
+    if marks is None:
         return answer
-    if thinks(answer):
-        return answer.lstrip().removeprefix(THINK_START).removeprefix(tag.removeprefix(THINK_START))
-    return answer if THINK_END in answer else f"\n{THINK_END}\n\n{answer}"
+    if thinking.marks_of(answer) == marks:
+        return answer.lstrip().removeprefix(marks.start).removeprefix(tag.removeprefix(marks.start))
+    return answer if marks.end in answer else marks.closing + answer

@@ -1,8 +1,8 @@
 """Engine ``vllm``: directories, hub ids and a LoRA adapter, run by vLLM in a separate process.
 
-Prompts and answers are exchanged as token ids; `words` encodes and decodes them, as for engine ``transformers``. vLLM
-batches the samples and computes a prompt once for all of its samples (prefix caching). Of vLLM's sampling parameters
-only temperature and top-p are in effect.
+Prompts and answers are exchanged as token ids, encoded and decoded as for engine ``transformers``. vLLM batches the
+samples and computes a prompt once for all of them (prefix caching). It applies stop sequences to thinking too, so a
+sample that it stopped there is generated again without them, and cut afterwards.
 
 Each sample has its own seed. On a CPU, vLLM 0.32 crashes if a request has a seed and its prompt is processed in chunks
 ("CPU Generator does not use offset"), so chunked prefill is switched off there.
@@ -29,8 +29,9 @@ from typing import Any
 
 import torch
 
+from halo_forge import thinking
 from halo_forge.errors import EngineError, EngineUnfit, ModelError
-from halo_forge.models.base import GenerationRequest, SamplingSettings, sample_seed, split_requests
+from halo_forge.models.base import OFF, GenerationRequest, SamplingSettings, sample_seed, split_requests
 from halo_forge.models.directories import ADAPTER_FILE, Checkpoint, resolve
 from halo_forge.models.hub import fetch
 from halo_forge.models.prompting import max_sequence_length, stop_sequences, truncate_at_stop
@@ -52,8 +53,6 @@ _MAX_NUM_SEQS = {"cpu": 64, "cuda": 256}
 _CACHE_SHARE = 0.25  # of the machine's memory, for the KV cache; on a GPU vLLM chooses the size itself
 _BATCH_TOKENS = 2048  # prompt tokens in one step on a CPU, unless a single prompt is longer
 _RANKS = (1, 8, 16, 32, 64, 128, 256, 320, 512)  # values of max_lora_rank that vLLM accepts
-# Only the given stop tokens end an answer, and only temperature and top-p affect the choice of tokens.
-_SAMPLING = {"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0, "ignore_eos": True}
 _REASON_CHARACTERS = 200
 _OUT_OF_MEMORY = re.compile(
     "out of memory|memory utilization|available memory|available kv cache|can't allocate memory|cache blocks"
@@ -122,7 +121,7 @@ class VllmSampler:
 
     def _start(self, cancel: threading.Event) -> VllmProcess | None:
         """Start vLLM and load the model; ``None`` if that was cancelled."""
-        sampling = {**_SAMPLING, "stop_token_ids": sorted(self.tokenizer.eos_token_ids)}
+        sampling = {"ignore_eos": True, "stop_token_ids": sorted(self.tokenizer.eos_token_ids)}  # only these end a text
         opening = {"arguments": self._arguments, "sampling": sampling, "adapter": self._adapter}
         process = VllmProcess(opening, _environment(self._device))
         with contextlib.ExitStack() as on_failure:
@@ -168,15 +167,19 @@ class _VllmRequestPool(RequestPool):
         if len(prompt) >= self._sampler.context:
             self._done.put(self._tokenizer.to_sample(request, prompt, (), "", FinishReason.CONTEXT))
             return
+        self._ask(request, prompt, self._stops(problem))
+
+    def _ask(self, request: GenerationRequest, prompt: list[int], stops: tuple[str, ...]) -> None:
         request_id = next(self._sampler.request_ids)
         self._waiting[request_id] = request, prompt
-        settings = self._sampler.settings.of(problem)
+        settings = self._sampler.settings.of(request.problem)
         sampling = {
             "temperature": settings.temperature,
             "top_p": settings.top_p,
+            **settings.in_use(OFF),  # the others are off in vLLM too
             "max_tokens": settings.max_total_tokens,
-            "seed": sample_seed(settings.seed, problem, request.first_index),
-            "stop": self._stops(problem),
+            "seed": sample_seed(settings.seed, request.problem, request.first_index),
+            "stop": stops,
         }
         self._process.send({"ask": request_id, "prompt": prompt, "sampling": sampling})
 
@@ -196,10 +199,16 @@ class _VllmRequestPool(RequestPool):
             return None
         request, prompt = self._waiting.pop(message["done"])
         ids, stopped = message["ids"], message["finish"] == "stop"
-        text = self._tokenizer.decode(prompt, ids[:-1] if stopped and ids[-1] in self._tokenizer.eos_token_ids else ids)
-        cut = truncate_at_stop(text, self._stops(request.problem))
-        reason = FinishReason.STOP if stopped or cut is not None else FinishReason.LENGTH
-        return self._tokenizer.to_sample(request, prompt, ids, text if cut is None else cut, reason)
+        tokenizer, stops = self._tokenizer, self._stops(request.problem)
+        has_eos = stopped and ids[-1] in tokenizer.eos_token_ids
+        if stopped and not has_eos and thinking.is_thinking_still(tokenizer.whole_text(prompt, ids)):
+            self._ask(request, prompt, ())
+            return None
+        text = tokenizer.decode(prompt, ids[:-1] if has_eos else ids)
+        prefix = tokenizer.think_prefix(prompt)
+        if (cut := truncate_at_stop(prefix + text, stops)) is not None:
+            text, stopped = cut.removeprefix(prefix), True
+        return tokenizer.to_sample(request, prompt, ids, text, FinishReason.STOP if stopped else FinishReason.LENGTH)
 
     def _stops(self, problem: Problem) -> tuple[str, ...]:
         return stop_sequences(problem, self._sampler.settings.of(problem), self._tokenizer.style)

@@ -1,0 +1,90 @@
+"""Read the sampling settings that come with a model, for ``--sampling model``.
+
+They are in ``generation_config.json``, in the metadata of a GGUF file, or at a server. A setting that a model's file
+does not name changes nothing, as in vLLM: the temperature is 1, and truncations and penalties are off.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import os
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from halo_forge.errors import ModelError
+from halo_forge.models.base import OFF, SamplingSettings
+from halo_forge.models.directories import Checkpoint, resolve
+from halo_forge.models.gguf import read_header
+from halo_forge.models.hub import fetch
+from halo_forge.models.openai.address import api_key
+from halo_forge.models.registry import ModelSource
+
+_NEUTRAL = {"temperature": 1.0, "top_p": 1.0, **OFF}
+_HIGHEST = {"top_p": 1.0}
+_GGUF_NAMES = {"temp": "temperature", "penalty_repeat": "repetition_penalty"}
+_FILE = "generation_config.json"
+
+
+def with_model_sampling(source: ModelSource, settings: SamplingSettings, chosen: Collection[str]) -> SamplingSettings:
+    """`settings` with the model's own values for all but those that the user has `chosen`.
+
+    A hub's model is downloaded. A built-in model has to be downloaded first.
+    """
+    names = tuple(name for name in _NEUTRAL if name not in chosen)
+    values = _values(source)
+    if values is None:
+        return replace(settings, left_to_server=names)
+    if all(values.get(name) is None for name in _NEUTRAL):
+        raise ModelError(
+            f"--sampling model: {source.name} comes without sampling settings; leave the option out, and give those of "
+            "its model card, such as --temperature and --top-p"
+        )
+    taken: dict[str, Any] = {name: _checked(name, values.get(name), source.name) for name in names}
+    return replace(settings, **taken, from_model=names)
+
+
+def described(settings: SamplingSettings) -> str:
+    """One line on what `with_model_sampling` has done."""
+    if settings.left_to_server is not None:
+        return f"sampling: the server applies its own {', '.join(settings.left_to_server)}, and does not show them"
+    values = ", ".join(f"{name} {value:g}" for name, value in settings.in_use(settings.from_model or ()).items())
+    return f"sampling, from the model: {values or 'nothing that was not given'}"
+
+
+def _values(source: ModelSource) -> Mapping[str, Any] | None:
+    """The model's settings under our names; ``None`` for a server that does not show them."""
+    if source.address is not None:
+        from halo_forge.models.openai.sampler import default_sampling
+
+        return default_sampling(source.address, api_key(os.environ))
+    path = source.path if source.hub_id is None else fetch(source.hub_id)
+    if path is not None and path.is_dir():
+        return _of_checkpoint(resolve(path, fetch))
+    if path is not None and path.suffix == ".gguf":
+        return {_GGUF_NAMES.get(name, name): value for name, value in read_header(path).sampling.items()}
+    return {}
+
+
+def _of_checkpoint(weights: Checkpoint) -> dict[str, Any]:
+    """The settings of the last adapter that has a ``generation_config.json``, or else of the base."""
+    files = (place / _FILE for place in (*reversed(weights.adapters), weights.base))
+    file = next(filter(Path.is_file, files), None)
+    if file is None:
+        return {}
+    try:
+        config = dict(json.loads(file.read_bytes()))
+    except (OSError, ValueError, TypeError) as error:
+        raise ModelError(f"{file} cannot be read ({error}); copy it again") from error
+    return config | {"temperature": 0.0} if config.get("do_sample") is False else config
+
+
+def _checked(name: str, value: object, model: str) -> float:
+    if value is None or (name == "top_k" and value == -1):  # vLLM's way to say "off"
+        return _NEUTRAL[name]
+    lowest = -math.inf if name == "presence_penalty" else 1e-9 if name in ("top_p", "repetition_penalty") else 0
+    if isinstance(value, bool) or not isinstance(value, int | float) or not lowest <= value <= _HIGHEST.get(name, 1e9):
+        raise ModelError(f"--sampling model: {model} has a {name} of {value!r}; give --{name.replace('_', '-')}")
+    return int(value) if name == "top_k" else float(f"{value:.6g}")  # llama.cpp stores 0.95 as 0.949999988

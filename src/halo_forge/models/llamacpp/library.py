@@ -1,0 +1,148 @@
+"""llama.cpp's own server inside this process (package xllamacpp): its devices, loading, tokenizer and chat template.
+
+Limits: the server also listens on a free loopback port, which xllamacpp cannot switch off, and where alone it tokenizes
+and renders templates. A random key that is never shared keeps other programs out.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+from contextlib import closing
+from dataclasses import dataclass
+from importlib.metadata import version
+from pathlib import Path
+from typing import Any
+
+import httpx
+
+from halo_forge.errors import EngineError, ModelError, first_line
+from halo_forge.models.base import wait_briefly
+from halo_forge.models.gguf import read_header
+from halo_forge.types import JSONObject
+
+_TOKENS_CONTEXT = 256  # context of a server that only tokenizes
+_PATIENCE_S = 60
+# A request for a completion cannot say that its prompt has opened the thinking. So every request counts as beginning
+# with this text, which the model never sees, and such a request names it as its opening mark.
+ALWAYS_OPENED = "(opened by the chat template)"
+_GPU_TYPES = ("GGML_BACKEND_DEVICE_TYPE_GPU", "GGML_BACKEND_DEVICE_TYPE_IGPU")
+
+# Cases in which tokenizers are known to differ: digits, spaces before them, line ends, capitals after an apostrophe,
+# other scripts. In Unicode's composed form (NFC), because some tokenizers normalise to it and llama.cpp does not.
+_PROBE = (
+    "def f(x):\n\treturn [x, 10, 2345]  # it's    'ä', 漢字, x86_64!\r\n\n\n"
+    "    if x != None and x >= 0x1F: print(f\"{x}\")\nI'LL we'Ve  \u00a0 🙂 CamelCase snake_case 1,000.50 \n"
+    "    42,  7\n\n        100000 # numbers behind spaces\n\t\t3  )  ²½٣  ...  \n"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Gpu:
+    name: str  # llama.cpp's, such as CUDA0 or Vulkan0
+    free_bytes: int
+
+
+def gpus() -> list[Gpu]:
+    """The GPUs that the installed build of xllamacpp finds. It puts a model on them by default."""
+    wait_briefly()
+    import xllamacpp
+
+    devices = xllamacpp.get_device_info()
+    return [Gpu(device["name"], device["memory_free"]) for device in devices if device["type"].name in _GPU_TYPES]
+
+
+def parameters(path: Path, context: int, slots: int, *, on_gpu: bool) -> Any:
+    """The ``CommonParams`` of a server with `slots` slots of `context` tokens each."""
+    wait_briefly()
+    import xllamacpp
+
+    params = xllamacpp.CommonParams()
+    params.model.path = str(path)
+    params.n_ctx = context * slots
+    params.n_parallel = slots
+    if not on_gpu:
+        params.n_gpu_layers = 0
+        params.cpuparams.n_threads = params.cpuparams_batch.n_threads = len(os.sched_getaffinity(0))
+        params.flash_attn_type = xllamacpp.llama_flash_attn_type.LLAMA_FLASH_ATTN_TYPE_DISABLED
+    params.reasoning_format = xllamacpp.common_reasoning_format.COMMON_REASONING_FORMAT_NONE
+    params.sampling.generation_prompt = ALWAYS_OPENED
+    params.kv_unified = False
+    params.cache_prompt = False
+    params.cache_ram_mib = 0
+    params.hostnames = ["127.0.0.1"]
+    params.port = 0
+    params.ui = False
+    params.warmup = False
+    params.verbosity = -1
+    return params
+
+
+class LoadedModel:
+    """A GGUF file in a running server.
+
+    Attributes:
+        server: the ``xllamacpp.Server``. It ends with the last reference to it.
+    """
+
+    def __init__(self, path: Path, context: int, slots: int, *, on_gpu: bool = False) -> None:
+        params = parameters(path, context, slots, on_gpu=on_gpu)
+        import xllamacpp
+
+        key = secrets.token_hex(16)
+        params.api_keys = [key]
+        try:
+            self.server = xllamacpp.Server(params)
+            # A server hangs for ever if it is closed before its loop runs. An answer proves that the loop is running.
+            self.server.handle_completions({"prompt": " ", "max_tokens": 1})
+        except Exception as error:
+            raise ModelError(
+                f"llama.cpp cannot load {path}: the file is damaged, its kind ({read_header(path).architecture}) is "
+                f"unknown to xllamacpp {version('xllamacpp')}, or memory is short"
+            ) from error
+        self._client = httpx.Client(
+            base_url=self.server.listening_address,
+            headers={"Authorization": f"Bearer {key}"},
+            timeout=_PATIENCE_S,
+            limits=httpx.Limits(max_keepalive_connections=0),  # an idle connection delays the server's end by seconds
+            trust_env=False,
+        )
+
+    def tokenize(self, text: str) -> list[tuple[int, str]]:
+        """The id and the text of each token. Special tokens are parsed, but none is added."""
+        answer = self._post("/tokenize", {"content": text, "parse_special": True, "with_pieces": True})
+        return [(token["id"], str(token["piece"])) for token in answer.raise_for_status().json()["tokens"]]
+
+    def render(self, messages: list[dict[str, str]], arguments: JSONObject, whose: str) -> str:
+        """The text that the chat template makes of `messages`, with these variables, up to what the model writes."""
+        answer = self._post("/apply-template", {"messages": messages, "chat_template_kwargs": arguments})
+        if answer.is_error:
+            reason = str(answer.json()["error"]["message"]).strip().splitlines()[-1]  # after an excerpt of the template
+            raise ModelError(f"the chat template refused {whose}: {reason}")
+        return str(answer.json()["prompt"])
+
+    def close(self) -> None:
+        self._client.close()
+        self.server = None
+
+    def _post(self, route: str, body: JSONObject) -> httpx.Response:
+        try:
+            return self._client.post(route, json=body)
+        except httpx.HTTPError as error:
+            raise EngineError(f"llama.cpp does not answer at {route}: {first_line(error)}") from error
+
+
+def tokenize(path: Path, text: str) -> list[int]:
+    """The tokens of `text` from llama.cpp's tokenizer for a GGUF file. Special tokens are parsed, but none is added."""
+    with closing(LoadedModel(path, _TOKENS_CONTEXT, 1)) as model:
+        return [token for token, _ in model.tokenize(text)]
+
+
+def same_tokens(gguf: Path, tokenizer: Any) -> bool:
+    """Whether `tokenizer` (of transformers) gives the same tokens for `_PROBE` as llama.cpp with a GGUF file.
+
+    Both read some tokenizers wrongly without an error. A model that gets different tokens from those it was trained on
+    writes worse, and nothing reports it. So this check runs whenever a model is converted from one format to the other.
+    """
+    found: list[int] = tokenizer(_PROBE, add_special_tokens=False)["input_ids"]
+    return found == tokenize(gguf, _PROBE)

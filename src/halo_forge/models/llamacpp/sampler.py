@@ -1,0 +1,234 @@
+"""Generate samples from a GGUF file with llama.cpp.
+
+Several samples of a prompt share one request, so that the prompt is processed once. Several requests run concurrently
+and share each step of the model (continuous batching).
+
+On a CPU, a sample's text depends only on its seed, not on the rest of the batch. This needs three settings, and each
+was measured to be necessary: no flash attention; a separate KV cache for each slot (``kv_unified`` off, and no reuse of
+cached prompts); and only one prompt at a time, because prompts that share a step are split at points that depend on
+their lengths. With weights in float32 or float16, and on a GPU, the order of llama.cpp's sums depends on how many
+samples share a step, so `ModelInfo.deterministic` is false. A GPU gets flash attention and all prompts at once.
+
+The temperature is applied before the truncations, as in transformers and vLLM. By default llama.cpp would truncate
+first, and would apply top-k 40 and min-p 0.05.
+
+A conversation is rendered by llama.cpp and then continued as plain text, because llama.cpp's parser of chat answers
+removes some of the marks around thinking. llama.cpp ends the thinking when its budget is used up. Only a budget for
+``<think>`` goes through that parser, which then closes the tag with the white space that the template has.
+
+Limits: weights are loaded with the first sample. Token ids are not available. A call notices `cancel` only at its next
+token, so its thread may outlive `generate` while a long prompt is processed. GPUs are untested.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import ExitStack
+from functools import partial
+from importlib.metadata import version
+from pathlib import Path
+from typing import Any
+
+from halo_forge import thinking
+from halo_forge.cache import file_sha256
+from halo_forge.errors import EngineError
+from halo_forge.models import prompting
+from halo_forge.models.base import OFF, GenerationRequest, ModelInfo, SamplingSettings, sample_seed, split_requests
+from halo_forge.models.gguf import read_header
+from halo_forge.models.llamacpp import library
+from halo_forge.models.llamacpp.stream import Stream
+from halo_forge.models.request_pool import ThreadRequestPool
+from halo_forge.types import JSONObject, Problem, PromptStyle, Sample
+
+_SLOTS, _GPU_SLOTS = 16, 64
+_NAMES = {"repetition_penalty": "repeat_penalty"}  # of settings that llama.cpp calls differently
+_GROUP = 4  # samples in one request, whose prompt is processed once
+_CACHE_SHARE = 0.25  # of the machine's memory, for the keys and values of all slots
+_GPU_CACHE_SHARE = 0.5  # of the GPUs' memory that the weights leave free
+_DEFAULT_CONTEXT = 4096  # if the file does not give one
+
+
+class LlamaCppSampler:
+    def __init__(
+        self, path: Path, settings: SamplingSettings, longest_prompt: int, *, name: str | None = None,
+        longest_answer: int | None = None,
+    ) -> None:  # fmt: skip
+        """Read the file's header. The weights are loaded with the first sample.
+
+        The arguments are those of `halo_forge.models.registry.EngineRequest`.
+        """
+        self._path = path
+        self._settings = settings
+        header = read_header(path)
+        self._template = header.chat_template or ""
+        # a token has at least one byte
+        longest = prompting.max_sequence_length(longest_prompt, settings, longest_answer)
+        self._context = min(longest, header.context_length or _DEFAULT_CONTEXT)
+        gpus = library.gpus()
+        self.on_processors = not gpus
+        self._slots = _slots(self._context * header.cache_bytes_per_token, path.stat().st_size, gpus)
+        chats = header.has_chat_template
+        self._style = prompting.style_of(settings, PromptStyle.CHAT if chats else PromptStyle.COMPLETION)
+        backend = f"[{gpus[0].name.rstrip('0123456789')}]" if gpus else ""
+        self.info = ModelInfo(
+            name=path.stem if name is None else name,
+            source=str(path),
+            engine="llamacpp",
+            engine_version=f"xllamacpp{backend} {version('xllamacpp')}",
+            sha256=file_sha256(path),
+            deterministic=not (gpus or header.has_plain_floats),
+        )
+        self._model: library.LoadedModel | None = None
+        self._mark_tokens: dict[thinking.Marks, list[str]] = {}
+        self._parser_knows_think = False
+
+    def generate(self, requests: Iterable[GenerationRequest], cancel: threading.Event) -> Iterator[Sample]:
+        source = iter(requests)
+        first = next(source, None)
+        if first is None or cancel.is_set():
+            return
+        if self._model is None:
+            self._model = self._load()
+        groups = itertools.chain.from_iterable(map(self._split, itertools.chain([first], source)))
+        yield from ThreadRequestPool(groups, partial(self._answer, self._model), self._slots, cancel).samples()
+
+    def close(self) -> None:
+        if self._model is not None:
+            self._model.close()
+        self._model = None
+
+    def _load(self) -> library.LoadedModel:
+        model = library.LoadedModel(self._path, self._context, self._slots, on_gpu=not self.on_processors)
+        with ExitStack() as on_failure:
+            on_failure.callback(model.close)
+            prompting.check_switches(self._settings, model.render, self.info.name)
+            self._mark_tokens = _mark_tokens(model)
+            if self._settings.think_budget is not None and thinking.THINK.end in self._template:
+                self._parser_knows_think = _parser_sees_opening(model, self._settings.template_arguments)
+            on_failure.pop_all()
+        return model
+
+    def _split(self, request: GenerationRequest) -> Iterator[GenerationRequest]:
+        """Requests for llama.cpp. One of them can only be ended as a whole."""
+        size = 1 if self._own_stops(request.problem) else min(_GROUP, self._slots)
+        return split_requests([request], lambda: size)
+
+    def _own_stops(self, problem: Problem) -> tuple[str, ...]:
+        """The stop sequences, if the model may think: llama.cpp would apply them to the thinking too."""
+        may_think = self._style is PromptStyle.CHAT or any(marks.end in self._template for marks in thinking.MARKS)
+        return prompting.stop_sequences(problem, self._settings, self._style) if may_think else ()
+
+    def _answer(
+        self, model: library.LoadedModel, request: GenerationRequest, begun: Callable[[], None],
+        deliver: Callable[[Sample], None], stopped: Callable[[], bool],
+    ) -> None:  # fmt: skip
+        """Process one request to its end (see `halo_forge.models.request_pool.AnswerRequest`)."""
+        problem = request.problem
+        prompt, opened = self._prompt(model, problem)
+        body = self._body(request) | prompt
+        stream = Stream(request, self._settings.seed, self._style, deliver, opened, self._own_stops(problem))
+        caught: list[Exception] = []
+        in_prefill = self.on_processors
+        if not in_prefill:
+            begun()
+
+        def receive(chunk: dict[str, Any]) -> bool:  # True ends the call; exceptions cannot pass through C++
+            nonlocal in_prefill
+            if in_prefill:
+                in_prefill = False
+                begun()
+            try:
+                stream.receive(chunk)
+            except Exception as error:
+                caught.append(error)
+            return bool(caught) or stopped() or (bool(stream.stops) and not stream.missing)
+
+        handle = model.server.handle_chat_completions if "messages" in body else model.server.handle_completions
+        try:
+            handle(body, receive)
+        except Exception as error:
+            raise EngineError(f"llama.cpp failed on problem '{problem.id}': {error}") from error
+        if caught:
+            raise caught[0]
+        if stream.missing and not stopped():
+            raise EngineError(f"llama.cpp left {stream.missing} samples of problem '{problem.id}' unfinished")
+
+    def _body(self, request: GenerationRequest) -> JSONObject:
+        problem, settings = request.problem, self._settings.of(request.problem)
+        has_own_stops = bool(self._own_stops(problem))
+        return {
+            "n": request.count,
+            "seed": sample_seed(settings.seed, problem, request.first_index),  # choice i gets seed + i
+            "max_tokens": settings.max_total_tokens,
+            "samplers": ["penalties", "temperature", "top_k", "top_p"],  # only these are applied, in this order
+            "temperature": settings.temperature,
+            "top_p": settings.top_p,
+            **{_NAMES.get(name, name): value for name, value in (OFF | settings.in_use(OFF)).items()},
+            "repeat_last_n": self._context,  # for both penalties; 64 by default
+            "stop": [] if has_own_stops else list(prompting.stop_sequences(problem, settings, self._style)),
+            "timings_per_token": has_own_stops,
+            "preserved_tokens": [token for tokens in self._mark_tokens.values() for token in tokens],
+            "cache_prompt": False,
+            "stream": True,
+            "stream_options": {"include_usage": True},
+        }
+
+    def _prompt(self, model: library.LoadedModel, problem: Problem) -> tuple[JSONObject, str]:
+        """The fields for the prompt and the budget, and the opening mark that has to be put before the text."""
+        settings = self._settings
+        if self._style is PromptStyle.COMPLETION:
+            return {"prompt": prompting.completion_text(problem, settings)}, ""
+        messages = prompting.chat_messages(problem, settings)
+        prompt = model.render(messages, settings.template_arguments, f"problem '{problem.id}'")
+        opened = thinking.opened_by(prompt)
+        if settings.think_budget is None:
+            return {"prompt": prompt}, opened
+        marks = thinking.marks_of(opened) or max(  # llama.cpp can watch for one form only
+            thinking.MARKS, key=lambda m: (m.end in self._template) + (m.start in prompt) + (m in self._mark_tokens)
+        )
+        budget = {
+            "reasoning_budget_tokens": settings.think_budget,
+            "reasoning_budget_start_tag": library.ALWAYS_OPENED if opened else marks.start,
+            "reasoning_budget_end_tags": [marks.between + marks.end, marks.end],  # the first one is inserted
+            "reasoning_budget_message": "",
+        }
+        if marks is thinking.THINK and self._parser_knows_think:
+            budget["reasoning_budget_start_tag"] = marks.start
+            return {"messages": messages, "chat_template_kwargs": settings.template_arguments, **budget}, ""
+        return {"prompt": prompt, **budget}, opened
+
+
+def _mark_tokens(model: library.LoadedModel) -> dict[thinking.Marks, list[str]]:
+    """The forms of thinking for which the model has tokens, with these tokens. llama.cpp would drop special ones.
+
+    Those of other forms stay out, because one of them may be the model's EOS, as ``<|end|>`` is for Phi.
+    """
+
+    def tokens(text: str) -> list[str]:
+        return [piece for _, piece in model.tokenize(text) if thinking.is_mark(piece)]
+
+    return {m: tokens(m.start + m.between + m.end) for m in thinking.MARKS if tokens(m.start + m.end)}
+
+
+def _parser_sees_opening(model: library.LoadedModel, arguments: JSONObject) -> bool:
+    """Whether llama.cpp's parser of chat answers notices it if the template opens the thinking."""
+    messages = [{"role": "user", "content": "?"}]
+    if not thinking.opened_by(model.render(messages, arguments, "a question")):
+        return True
+    reply = model.server.handle_chat_completions(
+        {"messages": messages, "chat_template_kwargs": arguments, "max_tokens": 1}
+    )
+    return any(thinking.thinks(choice["message"]["content"]) for choice in reply.get("choices", ()))
+
+
+def _slots(slot_bytes: int, weight_bytes: int, gpus: Sequence[library.Gpu]) -> int:
+    """The number of concurrent samples: as many as are fast and have room for their keys and values."""
+    most, room = _SLOTS, _CACHE_SHARE * os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
+    if gpus:
+        free = sum(gpu.free_bytes for gpu in gpus)
+        # If the weights do not fit, llama.cpp keeps some layers on the CPU, and each slot moves more of them there.
+        most, room = _GPU_SLOTS, max(_GPU_CACHE_SHARE * (free - weight_bytes), free / 10)
+    return max(1, min(most, int(room / max(1, slot_bytes))))

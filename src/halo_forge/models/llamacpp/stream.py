@@ -1,0 +1,93 @@
+"""Assemble the samples of one request from the chunks that llama.cpp streams."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+from halo_forge.errors import EngineError
+from halo_forge.models import prompting
+from halo_forge.models.base import GenerationRequest, sample_seed
+from halo_forge.types import FinishReason, PromptStyle, Sample
+
+_OVERFLOW = "exceed_context_size_error"
+
+
+@dataclass(slots=True)
+class Stream:
+    """The samples of one request.
+
+    Attributes:
+        opened: the mark with which the chat template opened the thinking. Each text begins with it.
+        stops: stop sequences that llama.cpp was not given. The request has to be for one sample then, and to ask for
+            ``timings_per_token``.
+        missing: number of samples that are not delivered yet.
+    """
+
+    request: GenerationRequest
+    run_seed: int
+    style: PromptStyle
+    deliver: Callable[[Sample], None]
+    opened: str = ""
+    stops: tuple[str, ...] = ()
+    missing: int = field(init=False)
+    _pieces: list[list[str]] = field(init=False)
+    _ended: tuple[int, FinishReason] = (0, FinishReason.UNKNOWN)  # the latest choice to end; its usage comes next
+
+    def __post_init__(self) -> None:
+        self.missing = self.request.count
+        self._pieces = [[] for _ in range(self.request.count)]
+
+    def receive(self, chunk: dict[str, Any]) -> None:
+        """Process one chunk."""
+        if not self.missing:
+            return
+        if "error" in chunk:
+            error = chunk["error"]
+            if error.get("type") != _OVERFLOW:
+                problem = self.request.problem.id
+                raise EngineError(f"llama.cpp refused problem '{problem}': {error.get('message', error)}")
+            for offset in range(self.request.count):
+                self._finish(offset, FinishReason.CONTEXT, 0, error.get("n_prompt_tokens"))
+            return
+        for choice in chunk.get("choices", ()):
+            offset = choice["index"]
+            pieces = self._pieces[offset]
+            if text := choice["delta"].get("content") if "delta" in choice else choice.get("text"):
+                pieces.append(text if pieces else self.opened + text)
+                if self.stops and (cut := self._cut(pieces)) is not None:
+                    counts = chunk["timings"]
+                    self._finish(offset, FinishReason.STOP, counts["predicted_n"], counts["prompt_n"], cut)
+                    return
+            if reason := choice.get("finish_reason"):
+                self._ended = offset, FinishReason.LENGTH if reason == "length" else FinishReason.STOP
+        if usage := chunk.get("usage"):
+            self._finish(*self._ended, usage["completion_tokens"], usage["prompt_tokens"])
+
+    def _cut(self, pieces: list[str]) -> str | None:
+        """The text before a stop sequence, if the last piece completed one."""
+        tail = "".join(pieces[-max(map(len, self.stops)) :])  # joining everything each time would get slower and slower
+        if not any(stop in tail for stop in self.stops):
+            return None
+        return prompting.truncate_at_stop("".join(pieces), self.stops)
+
+    def _finish(
+        self, offset: int, reason: FinishReason, n_tokens: int, prompt_tokens: int | None, cut: str | None = None
+    ) -> None:
+        problem, index = self.request.problem, self.request.first_index + offset
+        pieces = self._pieces[offset]
+        self.missing -= 1
+        self.deliver(
+            Sample(
+                problem.id,
+                index,
+                "".join(pieces) if cut is None else cut,
+                prompting.sample_form(problem, self.style),
+                reason,
+                n_tokens,
+                prompt_tokens,
+                seed=sample_seed(self.run_seed, problem, index),
+                think_tokens=prompting.think_tokens(pieces, n_tokens),
+            )
+        )
