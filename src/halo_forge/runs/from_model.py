@@ -11,10 +11,12 @@ from pathlib import Path
 
 from halo_forge.errors import UserError
 from halo_forge.models.base import Sampler, omitted_settings, runs_on_this_cpu
+from halo_forge.models.defaults import described, with_model_sampling
 from halo_forge.models.prompting import longest_answer, longest_prompt
 from halo_forge.models.registry import EngineRequest, find_model, open_sampler
 from halo_forge.runs import identity
 from halo_forge.runs.counts import Counts
+from halo_forge.runs.early_warning import warning_of_cut_thinking
 from halo_forge.runs.events import Listener, Note
 from halo_forge.runs.inputs import ChosenProblems, load_few_shot, pulled
 from halo_forge.runs.judging import Judging, Work
@@ -73,6 +75,9 @@ class FromModel:
         spec, source, problems = self._spec, self._source, self._chosen.problems.problems
         if source.built_in is not None:
             source = replace(source, path=pulled(source.built_in, self._listener, self._cancel))
+        if spec.sampling == "model":
+            self._sampling = with_model_sampling(source, self._sampling, spec.chosen_sampling())
+            self._listener(Note(described(self._sampling)))
         prompt, answer = (longest(problems, self._sampling) for longest in (longest_prompt, longest_answer))
         request = EngineRequest(
             source, self._sampling, prompt, answer, spec.concurrency, spec.engine_option, spec.chosen_sampling()
@@ -109,6 +114,7 @@ class FromModel:
             identity.add_engine_version(store, self._sampler.info.engine_version, self._listener)
             problems = [problem for problem in judging.problems.problems if problem.id in self._asked.problems]
             generate = partial(generate_missing, self._sampler, problems, self._spec.samples_each, store, self._cancel)
+            generate = partial(warning_of_cut_thinking, generate, self._sampling, self._listener)
             if runs_on_this_cpu(self._sampler):
                 generate = partial(judging.sandbox.with_low_priority_programs, generate)
         try:

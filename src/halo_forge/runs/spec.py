@@ -12,13 +12,13 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import fields, replace
-from typing import Annotated, Any, Self
+from typing import Annotated, Any, Literal, Self
 
 from pydantic import model_validator
 
 from halo_forge.errors import UserError
 from halo_forge.judge.client import default_workers
-from halo_forge.models.base import SamplingSettings
+from halo_forge.models.base import ReasoningEffort, SamplingSettings
 from halo_forge.protocols import find_protocol
 from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.runs.fields import (
@@ -118,6 +118,12 @@ class RunSettings(ScoreSettings):
     greedy: bool = False
     temperature: Annotated[float | None, allowed(lambda value: 0 <= value <= 10, "give 0 (greedy) to 10")] = None
     top_p: Annotated[float | None, allowed(lambda value: 0 < value <= 1, "give a number above 0, up to 1")] = None
+    top_k: Annotated[int | None, between(0, 1_000_000)] = None
+    presence_penalty: Annotated[float | None, between(-2, 2)] = None
+    repetition_penalty: Annotated[float | None, between(0.1, 10)] = None
+    thinking: bool | None = None
+    reasoning_effort: ReasoningEffort | None = None
+    sampling: Literal["default", "model"] = "default"
     max_tokens: Annotated[int | None, at_least(1, "leaves no room for an answer")] = None
     think_budget: Annotated[int | None, at_least(1, "leaves no room for a thought")] = None
     seed: int | None = None
@@ -139,6 +145,15 @@ class RunSettings(ScoreSettings):
             raise UserError("--greedy gives every problem the same single sample; leave --samples out")
         if self.greedy and self.temperature not in (None, 0.0):
             raise UserError(f"--greedy is temperature 0; leave out --greedy or --temperature {self.temperature:g}")
+        if (
+            self.thinking is not None
+            and self.reasoning_effort is not None
+            and self.thinking == (self.reasoning_effort == "none")
+        ):
+            switch = "on" if self.thinking else "off"
+            raise UserError(
+                f"--thinking {switch} contradicts --reasoning-effort {self.reasoning_effort}; leave one out"
+            )
         if "" in self.stop:
             raise UserError("--stop must not be empty")
         if self.few_shot is None and self.n_few_shot:

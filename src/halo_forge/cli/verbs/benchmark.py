@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Annotated
+from typing import Annotated, Literal
 
 import typer
 
@@ -67,6 +67,22 @@ class RunOptions:
     engine: Annotated[str, typer.Option(help="Which engine runs the model.")] = "auto"
     temperature: Annotated[float | None, typer.Option(help="0 is greedy.", show_default="0.7")] = None
     top_p: Annotated[float | None, typer.Option(help="Nucleus sampling.", show_default="0.95")] = None
+    top_k: Annotated[int | None, typer.Option(help="Choose among so many tokens only.", show_default="off")] = None
+    presence_penalty: Annotated[
+        float | None, typer.Option(help="Lowers the logit of tokens that the answer has already.", show_default="0")
+    ] = None
+    repetition_penalty: Annotated[
+        float | None, typer.Option(help="Scales down the tokens of prompt and answer.", show_default="1")
+    ] = None
+    thinking: Annotated[
+        Literal["on", "off"] | None, typer.Option(help="The model's switch for thinking.", show_default="the model's")
+    ] = None
+    reasoning_effort: Annotated[
+        str | None, typer.Option(metavar="LEVEL", help="Such as low, medium or high.", show_default="the model's")
+    ] = None
+    sampling: Annotated[
+        Literal["default", "model"], typer.Option(help="model: what is not given is as the model's own files say.")
+    ] = "default"
     max_tokens: Annotated[int | None, typer.Option(help="Generated tokens a sample at most.", show_default="512")] = (
         None
     )

@@ -1,0 +1,39 @@
+"""Tell the user after the first few samples that a model's thinking does not fit, instead of after hours."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from halo_forge.models.base import SamplingSettings
+from halo_forge.runs.events import Listener, Note
+from halo_forge.thinking import is_thinking_still
+from halo_forge.types import FinishReason, Sample
+
+_ENOUGH = 4  # samples without an answer
+_SHARE = 0.25  # of the samples so far
+_LEAST_ADVISED = 8192  # tokens
+
+
+def warning_of_cut_thinking(
+    generate: Callable[[], Iterator[Sample]], settings: SamplingSettings, listener: Listener
+) -> Iterator[Sample]:
+    """Yield from `generate()`, and tell `listener` once if many samples reach the token limit while they think."""
+    samples, cut = generate(), 0
+    for seen, sample in enumerate(samples, 1):
+        cut += _is_cut_thinking(sample)
+        if cut >= max(_ENOUGH, _SHARE * seen):
+            budget = max(_LEAST_ADVISED, 2 * settings.max_total_tokens)
+            text = (
+                f"{cut} of the first {seen} samples used up their {settings.max_total_tokens} tokens while thinking, "
+                f"and count as failures; stop with Ctrl-C, and add --think-budget {budget} --fresh"
+            )
+            listener(Note(text, alarming=True))
+            yield sample
+            break
+        yield sample
+    yield from samples
+
+
+def _is_cut_thinking(sample: Sample) -> bool:
+    only_thought = is_thinking_still(sample.text) or bool(sample.reasoning and not sample.text.strip())
+    return only_thought and sample.finish_reason is FinishReason.LENGTH
