@@ -87,13 +87,10 @@ class Both:
     def execution(self, verifier: PythonVerifier, source: str, stdin: str = "") -> Execution:
         limits = verifier._context.run_limits(Problem("any", "", Language.PYTHON))
         files = {"main.py": source.encode(), "preamble.py": b""}
-        return verifier._run(
-            ("run", RESULT_FD, "main.py", "preamble.py"),
-            limits,
-            files,
-            stdin=stdin.encode(),
-            zygote=verifier._zygote,
+        command = verifier._command(
+            ("run", RESULT_FD, "main.py", "preamble.py"), limits, files, zygote=verifier._zygote
         )
+        return verifier._run(replace(command, stdin=stdin.encode()))
 
     def zygotes(self) -> list[int]:
         """Those that wait."""

@@ -81,10 +81,9 @@ def test_bigcodebench_is_judged_by_its_test_case(halo: CommandLine) -> None:
         {"task_id": "BigCodeBench/901", "solution": "def task_func(numbers=[1, 2]):\n    return 3"},
         {"task_id": "BigCodeBench/902", "completion": "    return sum(numbers)\n"},  # whose test replaces a function
     )
-    assert score(halo, "samples.jsonl", FORMATS / "bigcodebench.jsonl").status == 3
-    assert outcomes(halo) == {
-        "BigCodeBench/901": ["accepted", "wrong_answer"], "BigCodeBench/902": ["judge_error"],
-    }  # fmt: skip
+    assert score(halo, "samples.jsonl", FORMATS / "bigcodebench.jsonl").status == 0
+    assert outcomes(halo) == {"BigCodeBench/901": ["accepted", "wrong_answer"], "BigCodeBench/902": ["accepted"]}
+    assert [caveat["problems"] for caveat in halo.json("r.json")["caveats"] if caveat["kind"] == "in_process"] == [2]
 
 
 def test_wrong_answers_to_mbpp_do_not_pass(halo: CommandLine) -> None:
@@ -358,3 +357,14 @@ def test_results_never_take_the_place_of_the_result(halo: CommandLine) -> None:
     )  # fmt: skip
     assert answer.status == 2
     assert "x_results.jsonl is among the files of the result" in answer.complaint
+
+
+def test_the_result_says_which_problems_need_one_process_or_a_package(halo: CommandLine) -> None:
+    tests = "from unittest.mock import patch\nwith patch('time.time', return_value=7):\n    assert f() == 7"
+    keys = {"one": {"in_process": True}, "two": {}, "none": {"preamble": "import no_such_package"}}
+    halo.write("p.jsonl", *({"id": name, "prompt": "Write f.", "tests": tests, **more} for name, more in keys.items()))
+    halo.write("s.jsonl", *({"task_id": name, "solution": "import time\ndef f(): return time.time()"} for name in keys))
+    score(halo, "s.jsonl", "p.jsonl")
+    assert outcomes(halo) == {"one": ["accepted"], "two": ["judge_error"], "none": ["judge_error"]}
+    counts = {caveat["kind"]: caveat["problems"] for caveat in halo.json("r.json")["caveats"]}
+    assert counts == {"not_judged": 2, "in_process": 1, "needs_one_process": 1, "missing_package": 1}

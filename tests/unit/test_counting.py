@@ -8,7 +8,7 @@ import pytest
 
 from halo_forge.problems import load_problems
 from halo_forge.verifiers.inside.suite import ENDED, FAILED
-from halo_forge.verifiers.inside.syntax import bound_names, nodes_of, wrap_tests
+from halo_forge.verifiers.inside.syntax import add_missing_calls, bound_names, nodes_of, wrap_tests
 
 HELPERS = """
 def close(a, b):
@@ -41,7 +41,7 @@ CHECK = "def check(f):\n    x = f(1)\n    assert x\n    assert f(2)\n"
         ("raise AssertionError", False, 1),
         (HELPERS, False, 0),
         (HELPERS + "close(1, 1)\nall_close([])\nplain(1)\nCase().run()\nx = close(1, 1)", False, 4),
-        ("if __name__ == '__main__':\n    assert True", False, 0),
+        ("assert True\nif __name__ == '__main__':\n    assert True", False, 1),
         (CHECK, True, 2),
         (CHECK, False, 0),
         (CHECK + "check(f)\nassert True", False, 3),
@@ -53,12 +53,13 @@ CHECK = "def check(f):\n    x = f(1)\n    assert x\n    assert f(2)\n"
 )
 def test_statements_that_assert_are_tests(suite: str, check_is_called: bool, tests: int) -> None:
     tree = ast.parse(suite)
-    assert wrap_tests(tree, nodes_of(tree), check_is_called=check_is_called) == tests
+    add_missing_calls(tree, nodes_of(tree), "f" if check_is_called else None)
+    assert wrap_tests(tree, nodes_of(tree)) == tests
 
 
 def test_lines_and_names_stay_as_they_are() -> None:
     tree = ast.parse("x = 1\nassert x == 1\n\nfor x in (1, 2):\n    assert x == 1\n")
-    wrap_tests(tree, nodes_of(tree), check_is_called=False)
+    wrap_tests(tree, nodes_of(tree))
     failed: list[int] = []
     ended: list[int] = []
     names = {ENDED: ended.append, FAILED: failed.append}

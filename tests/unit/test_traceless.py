@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from halo_forge.problems import load_problems
-from halo_forge.verifiers.python import compile_suite
+from halo_forge.verifiers.python_suites import compile_suite
 
 LEAVE_NOTHING = [
     "assert f(1) == 2",

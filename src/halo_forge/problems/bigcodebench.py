@@ -8,26 +8,22 @@ There are two prompts for each problem. `FORMAT` asks for the completion of a pr
 `INSTRUCT_FORMAT` in words (``instruct_prompt``). ``code_prompt`` is the beginning of the program without its
 description. As in the original, its imports and constants are there for every answer.
 
-Some tests change or observe the process that they run in: they replace functions of a library, seed a random number
-generator, or capture output. The original runs the answer in that process. Here it has a process of its own, which such
-a test does not reach, so these problems have a `Problem.fault` and are not judged.
+The tests patch libraries, seed random number generators and inspect figures, so they run in the answer's process, as in
+the original. Its module has ``os``, ``sys`` and ``environ`` there, and its limit is 240 s.
 """
 
 from __future__ import annotations
 
-import re
 from functools import partial
 
 from halo_forge.problems.base import Format
 from halo_forge.problems.fields import Code, Identifier, Label, StrictRecord, checked
 from halo_forge.problems.files import Record, Source
-from halo_forge.types import Framework, Language, Problem, SampleForm
+from halo_forge.types import Framework, Language, Limits, Problem, SampleForm
 
 IGNORED = frozenset({"doc_struct", "libs"})
-_OWN_PROCESS = re.compile(
-    r"\b(patch(\.\w+)?|seed|chdir|putenv|redirect_std\w+|assertLogs|assertWarns\w*|gcf|gca)\("
-    r"|\b(environ\[[^\]]*\]|sys\.std\w+) *=[^=]"
-)
+LIMITS = Limits(cpu_s=240.0, memory_mb=4096)
+_PREAMBLE = "import os, sys\nfrom os import environ\n"
 
 
 class BigCodeBenchRecord(StrictRecord):
@@ -45,7 +41,6 @@ class BigCodeBenchRecord(StrictRecord):
 def to_problem(record: Record, source: Source, *, instruct: bool = False) -> Problem:
     """The problem that a record describes."""
     fields = checked(BigCodeBenchRecord, record, source)
-    needs_process = _OWN_PROCESS.search(fields.test) is not None
     solution = fields.canonical_solution
     if instruct and solution is not None:
         solution = fields.code_prompt + solution
@@ -56,11 +51,11 @@ def to_problem(record: Record, source: Source, *, instruct: bool = False) -> Pro
         tests=fields.test,
         framework=Framework.UNITTEST,
         entry_point=fields.entry_point,
-        preamble=f"{fields.code_prompt}\n    pass\n" if instruct else None,
+        preamble=f"{_PREAMBLE}{fields.code_prompt}\n    pass\n" if instruct else _PREAMBLE,
         prompt_is_code=not instruct,
         solution=solution,
         solution_form=SampleForm.SOLUTION if instruct else SampleForm.COMPLETION,
-        fault=f"{source.at(record)}: its tests have to run in the answer's own process" if needs_process else None,
+        in_process=True,
     )
 
 
@@ -68,5 +63,6 @@ FORMAT = Format(
     frozenset(BigCodeBenchRecord.model_fields) | IGNORED,
     frozenset({"complete_prompt", "instruct_prompt"}).issubset,
     to_problem,
+    limits=LIMITS,
 )
-INSTRUCT_FORMAT = Format(FORMAT.keys, FORMAT.recognises, partial(to_problem, instruct=True))
+INSTRUCT_FORMAT = Format(FORMAT.keys, FORMAT.recognises, partial(to_problem, instruct=True), limits=LIMITS)

@@ -97,6 +97,7 @@ class ProblemRecord(StrictRecord):
     framework: Label | None = None
     entry_point: Identifier | None = None
     preamble: Code | None = None
+    in_process: bool | None = None
     command: Text | None = None
     files: dict[str, Characters] | None = None
     prompt_is_code: bool | None = None
@@ -133,6 +134,7 @@ def to_problem(record: Record, source: Source) -> Problem:
         entry_point=fields.entry_point,
         custom=None if fields.command is None else CustomTest(fields.command, fields.files or {}),
         preamble=fields.preamble,
+        in_process=fields.in_process is True,
         prompt_is_code=fields.prompt_is_code is True,
         solution=fields.solution,
         limits=LimitOverrides(cpu_s=fields.time_limit, memory_mb=fields.memory_limit),
@@ -176,7 +178,7 @@ def _contradiction(fields: ProblemRecord, language: Language) -> str | None:
             return f"{key!r} without {' or '.join(map(repr, needed))}; add it, or remove {key!r}"
     if fields.files is not None and (name := next(filterfalse(_is_plain_name, fields.files), None)) is not None:
         return f"{quote(name)} in 'files' is not the bare name of a file; write one such as 'check.py'"
-    for key in ("framework", "preamble"):
+    for key in ("framework", "preamble", "in_process"):
         if getattr(fields, key) is not None and language is not Language.PYTHON:
             return f"{key!r} for {language.value}; it is for python only, remove it"
     if fields.tests is None or fields.entry_point is not None:
@@ -192,6 +194,7 @@ def _contradiction(fields: ProblemRecord, language: Language) -> str | None:
 _REQUIRED_KEYS = {
     "entry_point": ("tests", "command"),
     "framework": ("tests",),
+    "in_process": ("tests",),
     "checker": ("cases", "expected_output", "stdin"),
     "interactor": ("cases", "expected_output", "stdin"),
     "files": ("command",),

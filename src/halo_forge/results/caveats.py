@@ -98,6 +98,24 @@ def _no_tests(run: _Run) -> Iterator[Caveat]:
         yield run.on_problems("no_tests", bare, what, "add tests, or choose the other problems with --only")
 
 
+def _in_process(run: _Run) -> Iterator[Caveat]:
+    if shared := [problem for problem in run.problems if problem.in_process]:
+        what = (
+            f"the tests of {len(shared)} of {_count(len(run.problems), 'problem')} ran in the answer's own process, "
+            "where a pass proves less: an answer that tries to can forge it"
+        )
+        yield run.on_problems("in_process", shared, what, "read some answers if the model was trained against a judge")
+
+
+def _needs_one_process(run: _Run) -> Iterator[Caveat]:
+    if (found := run.symptoms.needs_one_process).samples:
+        what = (
+            f"{_count(found.samples, 'sample')} passed only in the process of the tests "
+            f"({_ids(sorted(found.problems))}) and got no verdict, while failures count, so the score may be too low"
+        )
+        yield _on_samples("needs_one_process", found, what, 'set "in_process": true for these problems')
+
+
 def _prompt_too_long(run: _Run) -> Iterator[Caveat]:
     if (found := run.symptoms.prompt_too_long).samples:
         what = (
@@ -195,6 +213,9 @@ def _missing_package(run: _Run) -> Iterator[Caveat]:
         found = run.symptoms.missing_modules.get(name)
         what = f"{_count(samples, 'sample')} failed because {name} is not there"
         yield Caveat("missing_package", what, advice, None if found is None else len(found.problems), samples)
+    for name, unjudged in most_first(run.symptoms.missing_for_tests)[:_NAMED]:
+        what = f"{_count(len(unjudged.problems), 'problem')} could not be judged because {name} is not there"
+        yield _on_samples("missing_package", unjudged, what, advice)
 
 
 def _old_compiler(run: _Run) -> Iterator[Caveat]:
@@ -247,6 +268,8 @@ _KINDS: tuple[Callable[[_Run], Iterator[Caveat]], ...] = (
     _other_model,
     _several_models,
     _no_tests,
+    _in_process,
+    _needs_one_process,
     _prompt_too_long,
     _prompt_cut,
     _context_full,

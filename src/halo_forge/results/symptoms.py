@@ -14,8 +14,10 @@ from typing import TypeVar
 from halo_forge.thinking import THINK
 from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.verifiers.extract import is_only_reasoning, labelled_language
+from halo_forge.verifiers.python_suites import NEEDS_ONE_PROCESS
 
 _Key = TypeVar("_Key")
+_MISSING_FOR_TESTS = re.compile(r"the tests can't be used: .*(?:No module named '|ImportError: there is no )(\w+)")
 _MISSING_MODULE = re.compile(r"^(?:.*: )?ModuleNotFoundError: No module named '([^'.]+)'", re.MULTILINE)
 # Interpreters notice a foreign program only when they run it.
 _OF_ANOTHER_LANGUAGE = (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.RUNTIME_ERROR)
@@ -39,6 +41,9 @@ class Symptoms:
     """The samples that show each sign. A sample that failed counts for its first cause alone."""
 
     not_judged: Affected = field(default_factory=Affected)
+    needs_one_process: Affected = field(default_factory=Affected)
+    missing_for_tests: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))
+    """by the module that the problem's own code imports"""
     prompt_too_long: Affected = field(default_factory=Affected)
     filtered: Affected = field(default_factory=Affected)
     only_reasoning: Affected = field(default_factory=Affected)
@@ -61,6 +66,10 @@ class Symptoms:
         """Count a judged sample."""
         if verdict.outcome is Outcome.JUDGE_ERROR:
             self.not_judged.add(sample)
+            if verdict.detail.startswith(NEEDS_ONE_PROCESS):
+                self.needs_one_process.add(sample)
+            elif found := _MISSING_FOR_TESTS.match(verdict.detail):
+                self.missing_for_tests[found[1]].add(sample)
             return
         self._add_reply(sample)
         if THINK.start not in sample.text:

@@ -21,6 +21,7 @@ from pathlib import Path
 
 from halo_forge.errors import ToolchainError, last_line, quote_path
 from halo_forge.sandbox.base import CONTROL_FD, Command, ResourceLimits, Zygote
+from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.zygote.archive import zipped
 from halo_forge.verifiers import describe
 from halo_forge.verifiers.shipped import (
@@ -139,7 +140,7 @@ def find_interpreter(typed: str) -> Interpreter:
         packages={name: about["packages"][name] for name in sorted(about["packages"].keys() - _INSTALLERS)},
         directories=tuple(about["directories"]),
         shares_bytecode=about["magic"] == MAGIC_NUMBER.hex(),
-        env=_ENV | _ONE_THREAD,
+        env={**_ENV, **_ONE_THREAD, "PATH": f"{executable.parent}:{PATH}"},  # as if it were activated
     )
 
 

@@ -3,26 +3,22 @@
 The interpreter is the one that runs halo-forge, with only its standard library. Installed packages are not visible in
 the strict sandbox, so a verdict does not depend on the machine. String hashes are the same in every run, so it does not
 depend on chance either. "Compiled" means that the source parses. `halo_forge.verifiers.inside.judging` explains how a
-suite is protected from the solution.
-
-A suite of assertions is compiled once for all samples of a problem, and checked for side effects.
+suite is protected from the solution, and `halo_forge.verifiers.inside.in_process` what is left of that in one process.
 """
 
 from __future__ import annotations
 
-import ast
 import functools
 import json
-import warnings
+import secrets
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
-from importlib.machinery import PathFinder
 from importlib.metadata import PackageNotFoundError, version
 from types import MappingProxyType
 
-from halo_forge.errors import JudgeError, ToolchainError, pip_install
+from halo_forge.errors import JudgeError, ToolchainError, last_line, pip_install
 from halo_forge.problems.suites import skip_asserts
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, ResourceLimits, Zygote
@@ -43,14 +39,23 @@ from halo_forge.types import (
 from halo_forge.verifiers.base import SIGKILL, SIGXCPU, JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.verifiers.checkers import run_cases
 from halo_forge.verifiers.extract import Refusal, extract_program, full_source
-from halo_forge.verifiers.inside.suite import AssertionSuite
 from halo_forge.verifiers.interpreter import own_interpreter
+from halo_forge.verifiers.python_suites import (
+    CACHE_SIZE,
+    NEEDS_ONE_PROCESS,
+    compile_suite,
+    framework_of,
+    shares_process,
+    suite_fields,
+)
 from halo_forge.verifiers.shipped import ARCHIVE, pytest_packages
 
-_PARSED = b"started parsed"
+_PARSED, _IN_PREAMBLE = b"started parsed", b"started preamble"
 _PREAMBLE = "preamble.py"
 _NO_FILES: Mapping[str, bytes] = MappingProxyType({})
 _SUITES = frozenset({TestStyle.ASSERTS, TestStyle.PYTEST, TestStyle.UNITTEST})
+# What an answer may get only because it does not run in the process of its tests.
+_DOUBTFUL = frozenset({Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.TIME_LIMIT})
 _SELF_TESTS = (
     Problem("self-test", "", Language.PYTHON, cases=(Case("", "ready\n"),)),
     Problem("self-test", "", Language.PYTHON, tests="assert ready() == 'ready'", entry_point="ready"),
@@ -72,7 +77,7 @@ class PythonVerifier:
         self._context = context
         self._python = own_interpreter() if context.python is None else context.python
         self._zygote = self._python.zygote
-        self._compiled_inside = functools.lru_cache(_CACHE_SIZE)(self._compile_inside)
+        self._compiled_inside = functools.lru_cache(CACHE_SIZE)(self._compile_inside)
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
         sample = Sample("self-test", 0, _SELF_TEST_SOLUTION)
@@ -122,63 +127,62 @@ class PythonVerifier:
                 return replace(verdict, tests_passed=passed, tests_total=total, cpu_s=cpu_s, detail=detail)
 
     def _judge_suite(self, problem: Problem, form: SampleForm, code: str, builder: VerdictBuilder) -> Verdict:
+        """Judge a suite. A failure that may be due to the two processes counts only if it also fails in one.
+
+        A pass in one process is no verdict, because the problem asks for one that can't be forged.
+        """
+        execution, report, limits = self._run_suite(problem, form, code)
+        verdict = _suite_verdict(execution, report, limits, builder)
+        if problem.in_process or verdict.outcome not in _DOUBTFUL:
+            return verdict
+        reason = shares_process(str(problem.tests)) or report.get("missed")
+        if reason and self._passes_in_process(problem, form, code, builder):
+            raise JudgeError(
+                f'{NEEDS_ONE_PROCESS}, which {reason}; to judge it there, set "in_process": true (docs/tests.md)'
+            )
+        return verdict
+
+    def _passes_in_process(self, problem: Problem, form: SampleForm, code: str, builder: VerdictBuilder) -> bool:
+        try:
+            return self._judge_suite(replace(problem, in_process=True), form, code, builder).passed
+        except JudgeError:  # the failure stands
+            return False
+
+    def _run_suite(self, problem: Problem, form: SampleForm, code: str) -> tuple[Execution, JSONObject, ResourceLimits]:
         prompt = problem.prompt if problem.prompt_is_code or form is SampleForm.COMPLETION else None
-        payload = {
-            "preamble": problem.preamble,
-            "code": code,
-            "prompt": prompt,
-            "form": form,
-            "entry_point": problem.entry_point,
-            "tests": problem.tests,
-            "framework": problem.framework,
-        }
+        parts = (problem.tests, prompt, problem.entry_point, problem.preamble)
+        framework = problem.framework
+        if framework is Framework.ASSERTS:
+            framework = framework_of(str(problem.tests), problem.entry_point)
         suite, is_repeatable = b"", False
-        if problem.framework is Framework.ASSERTS:
-            suite, is_repeatable = compile_suite(problem.tests, prompt, problem.entry_point, self._python.directories)
+        if framework is Framework.ASSERTS:
+            suite, is_repeatable = compile_suite(*parts, self._python.directories)
             if suite and not self._python.shares_bytecode:
-                suite = self._compiled_inside(problem.tests, prompt, problem.entry_point)
-        modules = self._pytest() if problem.framework is Framework.PYTEST else suite
+                suite = self._compiled_inside(*parts)
+        word = secrets.token_hex(16) if problem.in_process else None
+        payload = {**suite_fields(*parts), "code": code, "form": form, "framework": framework, "word": word}
+        modules = self._pytest() if framework is Framework.PYTEST else suite
         limits = self._limits(problem, f"{code}{problem.tests}")
+        is_forked = bool(suite) and not problem.in_process  # forks lack the modules for the others
         kills_before = proc.oom_kills_before()
-        execution = self._run(
-            ("suite", PAYLOAD_FD, RESULT_FD), limits, payload=json.dumps(payload).encode() + b"\n" + modules,
-            zygote=self._zygote if suite else None,  # forks lack the modules that prepare other suites
-            served=is_repeatable,
-        )  # fmt: skip
-        # The tester sends its report in parts.
-        report: JSONObject = {}
-        for part in json.loads((b"[%s]" % b",".join(execution.result.splitlines())).decode()):
-            report |= part
+        command = self._command(
+            ("in-process" if problem.in_process else "suite", PAYLOAD_FD, RESULT_FD),
+            limits,
+            payload=json.dumps(payload).encode() + b"\n" + modules,
+            zygote=self._zygote if is_forked else None,
+        )
+        execution = self._run(replace(command, uses_server=True) if is_forked and is_repeatable else command)
+        report = _read_report(execution.result, word)
         if report.get("signal") == SIGKILL and proc.oom_kills() > kills_before:
             raise JudgeError("the machine ran out of memory and the kernel killed the solution")
-        if report.get("outcome") == Outcome.JUDGE_ERROR:
-            raise JudgeError(report["detail"])
-        if report.get("parsed") is not True:
-            reason = _why_not_parsed(execution, limits)
-            if report.get("importing"):
-                raise JudgeError(
-                    f"the tests could not import {report['importing']} ({reason.strip()}); give more with "
-                    "--memory-limit or --time-limit"
-                )
-            detail = report.get("detail", reason)
-            return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=detail)
-        outcome, detail = _suite_outcome(report, execution, limits)
-        total = report.get("total", 1)
-        # Something did fail, whatever the report says.
-        passed = total if outcome is Outcome.ACCEPTED else min(report.get("passed", 0), total - 1)
-        return builder.build(outcome, compiled=True, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=total)
+        return execution, report, limits
 
-    def _compile_inside(self, tests: str | None, prompt: str | None, entry_point: str | None) -> bytes:
+    def _compile_inside(self, *parts: str | None) -> bytes:
         """`compile_suite` by the Python that judges; empty if the tester has to compile the suite for each sample."""
-        payload = {"tests": tests, "prompt": prompt, "entry_point": entry_point}
-        limits = self._context.compile_limits()
+        payload = json.dumps(suite_fields(*parts)).encode()
+        arguments, limits = ("compile", PAYLOAD_FD, RESULT_FD), self._context.compile_limits()
         try:
-            compiled = self._run(
-                ("compile", PAYLOAD_FD, RESULT_FD),
-                limits,
-                payload=json.dumps(payload).encode(),
-                zygote=self._python.compiler,
-            )
+            compiled = self._run(self._command(arguments, limits, payload=payload, zygote=self._python.compiler))
         except JudgeError:
             return b""
         return compiled.result if compiled.exit_code == 0 else b""
@@ -197,23 +201,29 @@ class PythonVerifier:
                 f"the tests need {error.name}, which is not installed; run: {pip_install('halo-forge[pytest]')}"
             ) from error
 
-    def _judge_program(self, problem: Problem, source: str, builder: VerdictBuilder) -> Verdict:
-        limits = self._limits(problem, source)
+    def program_command(self, problem: Problem, source: str, mode: str = "run") -> Command:
+        """The command that runs `source` as a program, or with the mode ``parse`` only reads it."""
         files = {"main.py": source.encode("utf-8", "surrogatepass"), _PREAMBLE: (problem.preamble or "").encode()}
+        arguments = (mode, RESULT_FD, "main.py", _PREAMBLE)
+        return self._command(arguments, self._limits(problem, source), files, zygote=self._zygote)
 
-        def run(case: Case, mode: str = "run") -> Execution:
-            stdin = case.stdin.encode("utf-8", "surrogatepass")
-            arguments = (mode, RESULT_FD, "main.py", _PREAMBLE)
-            execution = self._run(arguments, limits, files, stdin=stdin, zygote=self._zygote)
-            if execution.result != _PARSED:
-                reason = _why_not_parsed(execution, limits)
-                raise _SyntaxError(execution.stderr.decode(errors="replace").strip() or reason)
-            return execution
+    def _judge_program(self, problem: Problem, source: str, builder: VerdictBuilder) -> Verdict:
+        command = self.program_command(problem, source, "run" if problem.cases else "parse")
+        limits = command.limits
+
+        def run(case: Case) -> Execution:
+            execution = self._run(replace(command, stdin=case.stdin.encode("utf-8", "surrogatepass")))
+            if execution.result == _PARSED:
+                return execution
+            reason = _why_not_parsed(execution, limits)
+            if execution.result == _IN_PREAMBLE:
+                raise JudgeError(f"the tests can't be used: the preamble fails: {last_line(reason.encode())}")
+            raise _SyntaxError(execution.stderr.decode(errors="replace").strip() or reason)
 
         try:
             if problem.cases:
                 return run_cases(problem, limits, run, builder)
-            run(Case("", ""), "parse")
+            run(Case("", ""))
         except _SyntaxError as error:
             return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error))
         return builder.build(Outcome.ACCEPTED, compiled=True, detail="parsed; there is nothing to compare with")
@@ -222,27 +232,75 @@ class PythonVerifier:
         """The address space is not limited if there are packages: many start threads, or reserve more than they use."""
         return self._context.run_limits(problem, source, address_space=self._python.packages is None)
 
-    def _run(
-        self, arguments: tuple[str, ...], limits: ResourceLimits, files: Mapping[str, bytes] = _NO_FILES, *,
-        zygote: Zygote | None, stdin: bytes = b"", payload: bytes | None = None, served: bool = False,
-    ) -> Execution:  # fmt: skip
-        command = Command(
+    def _command(
+        self,
+        arguments: tuple[str, ...],
+        limits: ResourceLimits,
+        files: Mapping[str, bytes] = _NO_FILES,
+        *,
+        zygote: Zygote | None,
+        payload: bytes | None = None,
+    ) -> Command:
+        return Command(
             argv=(*self._zygote.replaces, *arguments),
             read_only=self._python.read_only,
             env=self._python.env,
             limits=limits,
             files={ARCHIVE: self._python.archive, **files},
-            stdin=stdin,
             payload=payload,
             wants_result=True,
             zygote=zygote,
-            uses_server=served,
         )
+
+    def _run(self, command: Command) -> Execution:
         execution = self._context.run(command)
         if not execution.result and execution.killed_by is None:
             lines = shorten(execution.stderr.decode(errors="replace")).splitlines()
             raise JudgeError(f"python did not start in the sandbox: {lines[-1] if lines else execution.exit_code}")
         return execution
+
+
+def _read_report(result: bytes, word: str | None) -> JSONObject:
+    """The tester's report, which it sends in parts.
+
+    With a `word`, the solution could write there too. Then only the last line, which has it, can report a pass or a
+    fault of the tests.
+    """
+    report: JSONObject = {}
+    if word is None:
+        for part in json.loads((b"[%s]" % b",".join(result.splitlines())).decode()):
+            report |= part
+        return report
+    for line in result.splitlines():
+        with suppress(ValueError, TypeError, RecursionError):
+            report |= json.loads(line)
+        if report.get("word") == word:
+            break
+    else:
+        if report.get("outcome") not in tuple(_DOUBTFUL):
+            report.pop("outcome", None)
+        report |= {"by_end": False, "signal": None, "detail": str(report.get("detail", ""))}
+    return {key: value for key, value in report.items() if key not in ("passed", "total") or type(value) is int}
+
+
+def _suite_verdict(
+    execution: Execution, report: JSONObject, limits: ResourceLimits, builder: VerdictBuilder
+) -> Verdict:
+    if report.get("outcome") == Outcome.JUDGE_ERROR:
+        raise JudgeError(report["detail"])
+    if report.get("parsed") is not True:
+        reason = _why_not_parsed(execution, limits)
+        if report.get("importing"):
+            raise JudgeError(
+                f"the tests could not import {report['importing']} ({reason.strip()}); give more with "
+                "--memory-limit or --time-limit"
+            )
+        return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=report.get("detail") or reason)
+    outcome, detail = _suite_outcome(report, execution, limits)
+    total = max(report.get("total", 1), 1)
+    # Something did fail, whatever the report says.
+    passed = total if outcome is Outcome.ACCEPTED else max(min(report.get("passed", 0), total - 1), 0)
+    return builder.build(outcome, compiled=True, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=total)
 
 
 def _why_not_parsed(execution: Execution, limits: ResourceLimits) -> str:
@@ -270,75 +328,3 @@ def _suite_outcome(report: JSONObject, execution: Execution, limits: ResourceLim
     if outcome is Outcome.ACCEPTED:
         return outcome, ""
     return outcome, f"{report['detail']}\n{execution.stderr.decode(errors='replace')}"
-
-
-_CACHE_SIZE = 1024  # suites; more than one, because samples may come in rounds over all problems
-
-# Hide syntax warnings about suites, because the user can't change their source. The file name identifies them.
-warnings.filterwarnings("ignore", category=SyntaxWarning, module="^/tests$")
-warnings.filterwarnings("ignore", category=SyntaxWarning, module="^prompt$")
-
-
-class _InspectedSuite(AssertionSuite):
-    def __init__(self, payload: JSONObject, directories: tuple[str, ...]) -> None:
-        self.is_repeatable = True
-        self._directories = directories
-        super().__init__(payload)
-
-    def _is_available(self, module: str) -> bool:
-        return PathFinder.find_spec(module, self._directories) is not None
-
-    def inspect_nodes(self, nodes: list[ast.AST]) -> None:
-        self.is_repeatable &= is_repeatable(nodes)
-
-
-@functools.lru_cache(_CACHE_SIZE)
-def compile_suite(
-    tests: str | None, prompt: str | None, entry_point: str | None, directories: tuple[str, ...] = ()
-) -> tuple[bytes, bool]:
-    """The compiled suite, for the same Python in the sandbox, and whether one tester may execute it repeatedly.
-
-    The bytes are empty if the suite imports modules that are not there or is faulty. The tester then has to compile it.
-
-    Args:
-        prompt: the prompt, if it is code; the suite may use names that it defines.
-        directories: where installed packages are.
-    """
-    try:
-        suite = _InspectedSuite({"tests": tests, "prompt": prompt, "entry_point": entry_point}, directories)
-        return suite.compiled, suite.is_repeatable
-    except Exception:
-        return b"", False
-
-
-_SAFE_MODULES = frozenset({
-    "__future__", "bisect", "collections", "copy", "fractions", "heapq", "itertools", "math", "random", "re",
-    "statistics", "string", "typing",
-})  # fmt: skip
-_UNSAFE_NAMES = frozenset({
-    "__import__", "breakpoint", "compile", "delattr", "eval", "exec", "exit", "getattr", "globals", "input", "locals",
-    "memoryview", "open", "quit", "setattr", "super", "vars",
-})  # fmt: skip
-_UNSAFE_SYNTAX = frozenset({ast.AsyncFunctionDef, ast.ClassDef, ast.Global, ast.With, ast.YieldFrom})
-
-
-def is_repeatable(nodes: list[ast.AST]) -> bool:
-    """Whether code has no lasting side effects, judged by its relevant syntax nodes (see `nodes_of`)."""
-    kinds = set(map(type, nodes))
-    if not kinds.isdisjoint(_UNSAFE_SYNTAX) or (ast.Yield in kinds and not kinds.isdisjoint({ast.Try, ast.TryStar})):
-        return False
-    return all(map(_is_safe, nodes))
-
-
-def _is_safe(node: ast.AST) -> bool:
-    match node:
-        case ast.Name(id=name):
-            return name not in _UNSAFE_NAMES
-        case ast.Import(names=names):
-            return all(alias.name in _SAFE_MODULES for alias in names)
-        case ast.ImportFrom(module=module, level=level):
-            return level == 0 and (module or "").partition(".")[0] in _SAFE_MODULES
-        case ast.Attribute(attr=name, ctx=context):
-            # Abstract base classes never forget a class that was registered.
-            return isinstance(context, ast.Load) and not name.startswith("_") and name != "register"
-    return True

@@ -1,6 +1,5 @@
-# outcome: wrong_answer
-# detail: test_output_is_in_another_process
-# passed: 1/2
+# outcome: judge_error
+# detail: only in the process of its tests, which use capsys
 # framework: pytest
 def hello():
     print('hello')

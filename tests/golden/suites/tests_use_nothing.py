@@ -3,5 +3,5 @@
 def add(a, b):
     return a - b
 # tests
-def test_add():
+def verify_add():
     assert add(1, 2) == 3

@@ -11,9 +11,10 @@ import os
 import sys
 from types import FunctionType, ModuleType
 
+from .copies import Copies
+from .exceptions import MAX_DETAIL_CHARS, class_names, describe
 from .peer import Peer
-from .remote import MAX_DETAIL_CHARS, class_names, describe
-from .source import compile_solution
+from .source import PREAMBLE_FILE, UNPARSABLE, compile_solution
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
@@ -30,7 +31,7 @@ class Candidate(Peer):
     """
 
     def __init__(self, reader: int, writer: int) -> None:
-        super().__init__(reader, writer)
+        super().__init__(reader, writer, Copies("solution", -1))
         self.module = ModuleType("solution")
         self.refer(self.module)
 
@@ -71,12 +72,13 @@ def run(candidate: Candidate) -> NoReturn:
     """Execute the solution, then answer requests until the tester closes the connection."""
     module = sys.modules["solution"] = candidate.module
     source = candidate.receive()
-    preamble = source.pop("preamble")
+    if "preamble" in source:
+        _execute_preamble(candidate, source["preamble"], source["names"])
+        source = candidate.receive()
+    shared = source.pop("shared", None)
     try:
         codes = compile_solution(**source)
-        if preamble is not None:
-            codes.insert(0, compile(preamble, "preamble.py", "exec", dont_inherit=True))
-    except (SyntaxError, ValueError, RecursionError, MemoryError, OverflowError) as error:
+    except UNPARSABLE as error:
         candidate.send({"parsed": False, "words": f"{type(error).__name__}: {error}"[:MAX_DETAIL_CHARS]})
         exit_process()
     candidate.send({"parsed": True})
@@ -86,9 +88,30 @@ def run(candidate: Candidate) -> NoReturn:
     except BaseException as error:
         candidate.send(describe(error, candidate.pack))
         exit_process()
+    if shared is not None:
+        _share(candidate, **shared)
     candidate.send({"names": candidate.names()})
     while True:
         candidate.serve(candidate.receive())
+
+
+def _execute_preamble(candidate: Candidate, preamble: str, names: list[str]) -> None:
+    """Report whether the preamble works, and defines one of `names`. No code of the solution has run yet."""
+    namespace = candidate.module.__dict__
+    try:
+        exec(compile(preamble, PREAMBLE_FILE, "exec", dont_inherit=True), namespace)
+    except BaseException as error:
+        candidate.send({"words": f"{type(error).__name__}: {error}"[:MAX_DETAIL_CHARS]})
+        exit_process()
+    candidate.send({"defines": any(name in namespace for name in names)})
+
+
+def _share(candidate: Candidate, copied: list[str], exceptions: list[str], lent: dict[str, Any]) -> None:
+    """Connect the definitions of the problem's own code with those that the tests have (`tools`)."""
+    namespace = candidate.module.__dict__
+    candidate.copies.share(namespace.keys() & copied, namespace)
+    candidate.exception_classes |= {name: namespace[name] for name in namespace.keys() & exceptions}
+    namespace |= {name: candidate.unpack(reference) for name, reference in lent.items()}
 
 
 def exit_process() -> NoReturn:
@@ -100,6 +123,6 @@ def exit_process() -> NoReturn:
 
 
 def _kind(value: Any) -> Any:
-    if not isinstance(value, type):
+    if not issubclass(type(value), type):  # `isinstance` would ask an object of the tests for its class
         return "value"
     return class_names(value) if issubclass(value, BaseException) else "class"

@@ -20,7 +20,8 @@ PROGRAMS = {
     "suite": "judging", "compile": "suite", "candidate": "candidate", "serve": "serving", "run": "entry",
     "parse": "entry",
 }  # fmt: skip
-"""The module of each program. Its function ``main`` runs the program."""
+"""The module of each program that a fork can run. Its function ``main`` runs the program."""
+_NEVER_FORKED = {"in-process": "in_process"}
 _THREAD_STACK_BYTES = 8 * 1024 * 1024  # the usual default; otherwise each thread reserves the main thread's limit
 _loaded: dict[str, Callable[[list[str]], None]] = {}
 
@@ -30,22 +31,27 @@ def entry(name: str) -> Callable[[list[str]], None]:
 
     ``suite PAYLOAD_FD RESULT_FD``: see `judging`. ``compile PAYLOAD_FD RESULT_FD``: see `suite`. ``candidate READER_FD
     WRITER_FD``: see `candidate`. ``serve CONTROL_FD``: see `serving`. ``run RESULT_FD SOURCE PREAMBLE`` and
-    ``parse …``: see `main`.
+    ``parse …``: see `main`. ``in-process PAYLOAD_FD RESULT_FD``: see `in_process`.
     """
     if name not in _loaded:  # in forks all are found, because the zygote loads them first
         _thread.stack_size(_THREAD_STACK_BYTES)
-        _loaded[name] = __import__(f"{__package__}.{PROGRAMS[name]}", fromlist=["main"]).main
+        _loaded[name] = __import__(f"{__package__}.{(PROGRAMS | _NEVER_FORKED)[name]}", fromlist=["main"]).main
     return _loaded[name]
 
 
 def main(words: list[str]) -> None:
     """Parse a Python solution, report whether that worked, and execute it if the first word is ``run``.
 
-    ``started`` and then ``parsed`` or ``unparsed`` are written to the result's descriptor, which is closed before the
-    solution's first line runs. The solution can use the names of the preamble. The program's output is judged outside
-    the sandbox.
+    ``started`` and then ``parsed``, ``unparsed`` or, if the preamble fails, ``preamble`` are written to the result's
+    descriptor, which is closed before the solution's first line runs. The solution can use the names of the preamble.
+    The program's output is judged outside the sandbox.
     """
     mode, result_fd, path, preamble = words[0], int(words[1]), words[2], words[3]
+    module = types.ModuleType("__main__")
+    module.__dict__.update(__file__=path, __builtins__=__builtins__)
+    sys.modules["__main__"] = module
+    sys.argv[:] = [path]
+    sys.excepthook = _print_exception
     os.write(result_fd, b"started ")
     with open(path, "rb") as file:
         source = file.read()
@@ -54,18 +60,15 @@ def main(words: list[str]) -> None:
     except (SyntaxError, ValueError, RecursionError, MemoryError, OverflowError) as error:
         os.write(result_fd, b"unparsed")
         sys.exit(f"{type(error).__name__}: {error}")
-    os.write(result_fd, b"parsed")
+    if mode == "run":
+        os.write(result_fd, b"preamble")
+        with open(preamble, "rb") as file:
+            exec(compile(file.read(), preamble, "exec", dont_inherit=True), module.__dict__)
+    os.pwrite(result_fd, b"parsed", len(b"started "))
+    os.ftruncate(result_fd, len(b"started parsed"))
     os.close(result_fd)
-    if mode == "parse":
-        return
-    module = types.ModuleType("__main__")
-    module.__dict__.update(__file__=path, __builtins__=__builtins__)
-    sys.modules["__main__"] = module
-    sys.argv[:] = [path]
-    sys.excepthook = _print_exception
-    with open(preamble, "rb") as file:
-        exec(compile(file.read(), preamble, "exec", dont_inherit=True), module.__dict__)
-    exec(code, module.__dict__)
+    if mode == "run":
+        exec(code, module.__dict__)
 
 
 def _print_exception(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:

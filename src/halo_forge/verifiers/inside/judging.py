@@ -8,13 +8,12 @@ are stand-ins, which send their arguments to the candidate as plain data and get
 So a solution never sees an expected value, and can't reach anything that decides the verdict: neither the suite's
 frames, builtins and assertions nor its exit status. A candidate that ends its process has failed.
 
-`wire` defines how values are sent, `remote` what can be done with an object of the other process, and `tester` what a
-solution may do with the suite's functions and objects.
+`wire` and `copies` define how values are sent, `remote` what can be done with an object of the other process, `lending`
+what a solution may do with the suite's objects, and `tools` which names are the suite's own.
 
 Limits. If the solution changes a list, dict or set that it was passed, the suite's object is changed in place. Its
-elements are replaced, so a second reference to an inner list does not see the change. A returned list is never
-identical to one that was passed in. A solution's global variables are read once. A wrong function that the suite's
-cases do not catch passes.
+elements are replaced, so a second reference to an inner list does not see the change. A solution's global variables are
+read once. A wrong function that the suite's cases do not catch passes.
 """
 
 from __future__ import annotations
@@ -26,11 +25,14 @@ import os
 import time
 
 from .candidate import Candidate, run
+from .exceptions import rebuild
+from .lending import TESTS_MODULE
 from .peer import OtherSideGone
-from .record import JUDGE_ERROR, Record, solution_failure
-from .remote import rebuild
+from .record import Record, exception_text, solution_failure
 from .source import encode_prelude
 from .tester import SolutionProxies, Tester
+from .tools import Tools
+from .wire import is_plain
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
@@ -86,27 +88,40 @@ def be_private() -> None:
 
 
 def judge(tester: Tester, payload_fd: int, result_fd: int) -> None:
-    """Have the solution loaded, run the suite on it, and report each result immediately.
-
-    The payload is a line of JSON. For pytest suites, pytest's packages follow it, unless pytest is installed here; for
-    assertion suites, the suite as compiled ahead of time, if it was.
-    """
+    """Have the solution loaded, run the suite on it, and report each result immediately."""
     record = Record(tester, result_fd)  # writes a first line, which shows that the tester has started
-    with open(payload_fd, "rb", buffering=0, closefd=False) as file:
-        line, _, attachment = file.read().partition(b"\n")
-    payload = json.loads(line)
-    try:
-        suite = _suite(payload, attachment)
-        _import_packages(suite, record)
-        for code in suite.prelude:
-            exec(code, suite.namespace)
-    except Exception as error:
-        record.write({"outcome": JUDGE_ERROR, "detail": f"the tests can't be used: {type(error).__name__}: {error}"})
+    payload, attachment = read_payload(payload_fd)
+    suite = load_suite(payload, attachment, record, TESTS_MODULE)
+    if suite is None:
         return
-    record.tests = payload["tests"]
+    tester.names = suite.names
     with contextlib.suppress(OtherSideGone):  # `Record.close` reports it
-        _run(suite, payload, tester, record)
+        if _execute_given_code(suite, payload["preamble"], tester, record):
+            _run(suite, payload, tester, record)
     record.close()
+
+
+def read_payload(fd: int) -> tuple[dict[str, Any], bytes]:
+    """The line of JSON that describes the problem and the solution, and what follows it.
+
+    For pytest suites, that is pytest's packages, unless pytest is installed here; for assertion suites, the suite as
+    compiled ahead of time, if it was.
+    """
+    with open(fd, "rb", buffering=0, closefd=False) as file:
+        line, _, attachment = file.read().partition(b"\n")
+    return json.loads(line), attachment
+
+
+def load_suite(payload: dict[str, Any], attachment: bytes, record: Record, module: str) -> Suite | None:
+    """The suite, to be executed in a module of that name; ``None`` if it can't be used, which is recorded."""
+    try:
+        suite = _suite(payload, attachment, module)
+        _import_packages(suite, record)
+    except Exception as error:
+        record.fail_problem(exception_text(error))
+        return None
+    record.tests = payload["tests"]
+    return suite
 
 
 def _import_packages(suite: Suite, record: Record) -> None:
@@ -115,10 +130,12 @@ def _import_packages(suite: Suite, record: Record) -> None:
         record.write({"importing": ", ".join(suite.packages)})
         for name in suite.packages:
             __import__(name)
+    exec(suite.imports, {})
+    if suite.packages:
         record.write({"importing": None})
 
 
-def _suite(payload: dict[str, Any], attachment: bytes) -> Suite:
+def _suite(payload: dict[str, Any], attachment: bytes, module: str) -> Suite:
     """The suite, as an object of the class for its framework."""
     from .suite import AssertionSuite, FrameworkSuite
 
@@ -131,13 +148,48 @@ def _suite(payload: dict[str, Any], attachment: bytes) -> Suite:
     elif payload["framework"] == "unittest":
         from .unittest_suite import run_tests
     else:
-        return AssertionSuite(payload, attachment)
-    return FrameworkSuite(payload, run_tests)
+        return AssertionSuite(payload, module, attachment)
+    return FrameworkSuite(payload, module, run_tests)
+
+
+def _execute_given_code(suite: Suite, preamble: str | None, tester: Tester, record: Record) -> bool:
+    """Have the preamble executed for the solution, and here too if the tests need it. Returns whether it works."""
+    if preamble is None:
+        return suite.execute_given_code(record, with_preamble=False)
+    record.write({"importing": "what the preamble needs"})
+    try:
+        tester.send({"preamble": preamble, "names": list(suite.names.used)})
+        answer = tester.receive()
+    except OtherSideGone:
+        answer = {"words": f"it {tester.gone}"}
+    if "words" in answer:
+        record.fail_problem(f"the preamble fails: {answer['words']}")
+        return False
+    works = suite.execute_given_code(record, with_preamble=answer["defines"] or bool(suite.prelude))
+    record.write({"importing": None})
+    return works
+
+
+def _share(tools: Tools, tester: Tester, namespace: dict[str, Any]) -> dict[str, Any]:
+    """Set up the definitions that both processes have; returns what the candidate has to know of them."""
+    copied, exceptions, state = tools.copied_classes(), tools.exception_classes(), tools.with_state()
+    tester.copies.share(copied, namespace)
+    tester.exception_classes |= exceptions
+    for name in tools.needed.intersection(tools.own).difference(copied, exceptions):
+        if isinstance(tools.own[name], type):
+            tester.note(f"use the class {name}, whose objects can't be copied")
+    if data := [name for name, value in state.items() if is_plain(type(value)) and name in tester.names.used]:
+        tester.note(f"share the variable {min(data)} with the solution")
+    lent = {name: tester.lend(value) for name, value in state.items() if not is_plain(type(value))}
+    return {"copied": copied, "exceptions": list(exceptions), "lent": lent}
 
 
 def _run(suite: Suite, payload: dict[str, Any], tester: Tester, record: Record) -> None:
     """Send the solution to the candidate, and run the suite if the solution parses and loads."""
-    source = {key: payload[key] for key in ("preamble", "code", "prompt", "form", "entry_point")}
+    source = {key: payload[key] for key in ("code", "prompt", "form", "entry_point")}
+    tools = Tools(suite.namespace, suite.names, suite.entry_point)
+    if tools.own:
+        source["shared"] = _share(tools, tester, suite.namespace)
     try:
         tester.send({**source, "prelude": encode_prelude(suite.prelude, payload["prompt"], payload["form"])})
         answer = tester.receive()
@@ -153,6 +205,7 @@ def _run(suite: Suite, payload: dict[str, Any], tester: Tester, record: Record) 
         record.fail_with(*solution_failure(rebuild(loaded, {}, tester.unpack)))
         return
     try:
-        suite.run(SolutionProxies(tester, loaded), record)
+        suite.connect(SolutionProxies(tester, loaded), tools)
+        suite.test(record)
     except BaseException as error:
         record.fail(error)

@@ -10,14 +10,18 @@ limited size.
 from __future__ import annotations
 
 import collections
+import collections.abc
 import json
 import sys
+import types
 from _thread import RLock  # the threading module would do extra work in every fork
 from json.encoder import c_make_encoder  # type: ignore[attr-defined]
 from os import read, write  # imported by name to save work in forks; see `zygote.isolation`
 
-from .remote import OPERATIONS, Remote, describe, number_of, rebuild
-from .wire import IMMUTABLE, decode, encode
+from .copies import Copies
+from .exceptions import describe, library_class, rebuild
+from .remote import OPERATIONS, Remote, number_of
+from .wire import IMMUTABLE, decode, encode, is_plain
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
@@ -26,6 +30,8 @@ if TYPE_CHECKING:
 
 MAX_MESSAGE_BYTES = 64 * 1024 * 1024
 _CHUNK, _SIZE_BYTES = 65536, 4
+_UPDATED = frozenset({list, dict, set, bytearray, collections.deque})  # by `update_in_place`
+_BUILT_IN = {"generator": types.GeneratorType}  # it has no name in builtins
 _RECURSION_LIMIT = 20_000  # so that values may be nested as deeply as a solution can build them
 
 
@@ -48,10 +54,6 @@ _decode = json.JSONDecoder().scan_once  # type: ignore[attr-defined]
 
 class ChannelError(Exception):
     """The received data is not a valid message."""
-
-
-class NotShareableError(TypeError):
-    """The suite passes an object to the solution that is neither plain data nor the suite's own."""
 
 
 class OtherSideGone(BaseException):
@@ -80,19 +82,25 @@ class Peer:
 
     Attributes:
         reader, writer: the descriptors of a pipe from the other process and one to it.
+        copies: the objects that both processes have.
+        exception_classes: by name, the classes that stand for those of the other process.
     """
 
-    def __init__(self, reader: int, writer: int) -> None:
+    def __init__(self, reader: int, writer: int, copies: Copies) -> None:
         self.reader, self.writer = reader, writer
+        self.copies = copies
         self._buffer = b""  # bytes that were read together with the previous message
         self.exception_classes: dict[str, type] = {}
         self._objects: list[Any] = []
         self._numbers: dict[int, int] = {}  # by id(), which stays unique because `_objects` keeps the objects alive
         self._remotes: dict[int, Remote] = {}
+        self._classes: dict[int, list[list[str]]] = {}  # of the remote objects, by number
         self._lock = RLock()  # one thread at a time sends requests
 
     def send(self, message: dict[str, Any]) -> None:
         """Send one message. Raises OSError if the other process is gone."""
+        if self.copies.unsent:
+            message["copies"] = self.copies.send(self.pack)
         data = "".join(with_deep_recursion(_encode, message, 0)).encode()
         if len(data) > MAX_MESSAGE_BYTES:
             raise OverflowError(f"more than {MAX_MESSAGE_BYTES >> 20} MiB of data")
@@ -150,8 +158,24 @@ class Peer:
         """The next message from the other process."""
         raise NotImplementedError
 
-    def check_shareable(self, value: Any) -> None:
-        """Raise TypeError if the other process may not get a reference to `value`, which is not plain data."""
+    def note_miss(self, remote: Remote, action: str) -> None:
+        """Note that a proxy could not do what its object can. `action` is a verb that takes the object."""
+
+    def class_of(self, remote: Remote) -> type:
+        """The nearest class of a remote object that this process has too; `Remote` if there is none to believe."""
+        for module, name in self.classes_of(remote):
+            kind = self.copies.shared_class(name) or library_class(module, name) or _BUILT_IN.get(name)
+            if kind is not None and _is_believed(kind):
+                return kind
+        return Remote
+
+    def classes_of(self, remote: Remote) -> list[list[str]]:
+        """What the other process says about the class of its object; see `import_paths`."""
+        number = number_of(remote)
+        if number not in self._classes:
+            paths = Peer.ask(self, "classes", number, (), {})  # this is no use of the solution
+            self._classes[number] = [[str(module), str(name)] for module, name in paths]
+        return self._classes[number]
 
     def perform(self, operation: str, target: Any, args: list[Any], kwargs: dict[str, Any]) -> Any:
         """Perform an operation that the other process requested."""
@@ -172,9 +196,11 @@ class Peer:
 
     def read_answer(self, answer: dict[str, Any], given: list[Any]) -> Any:
         """The value in an answer, or its exception raised. Changes to the arguments are applied to `given`."""
+        if "copies" in answer:
+            self.copies.receive(answer["copies"], self.unpack)
         if "error" in answer:
             raise rebuild(answer, self.exception_classes, self.unpack)
-        value = self.unpack(answer["value"])
+        value = given[answer["same"]] if "same" in answer else self.unpack(answer["value"])
         if "changed" in answer:
             for target, now in zip(given, self.unpack(answer["changed"])):  # noqa: B905 - `strict` is not in Python 3.9
                 update_in_place(target, now)
@@ -185,10 +211,14 @@ class Peer:
         try:
             self.send(self._answer(request))
         except (OverflowError, RecursionError, MemoryError) as error:  # the answer is too large to send
+            self.copies.unsent.clear()
             self.send(describe(error, self.pack))
 
     def _answer(self, request: dict[str, Any]) -> dict[str, Any]:
+        received: dict[int, Any] = {}
         try:
+            if "copies" in request:
+                received = self.copies.receive(request["copies"], self.unpack)
             target = self._objects[request["on"]]
             given, names = self.unpack(request["args"]), request["names"]
             positional = len(given) - len(names)
@@ -196,13 +226,19 @@ class Peer:
             value = self.perform(request["do"], target, given[:positional], kwargs)
             as_object = self.returns_reference(request["do"], target)
             answer = {"value": self.refer(value) if as_object else self.pack(value)}
-            if not IMMUTABLE.issuperset(map(type, given)) and (changed := self.pack(given)) != request["args"]:
-                answer["changed"] = changed
+            if not IMMUTABLE.issuperset(map(type, given)):
+                if (changed := self.pack(given)) != request["args"]:
+                    answer["changed"] = changed
+                if type(value) in _UPDATED and id(value) in (ids := list(map(id, given))):
+                    del answer["value"]
+                    answer["same"] = ids.index(id(value))
             return answer
         except OtherSideGone:
             raise
         except BaseException as error:
             return describe(error, self.pack)
+        finally:
+            self.copies.unsent |= received  # they may have changed, even if no argument leads to them any more
 
     def pack(self, value: Any) -> Any:
         """`value` encoded as data."""
@@ -212,22 +248,40 @@ class Peer:
         """The value that `data` encodes."""
         return with_deep_recursion(decode, data, self._resolve)
 
-    def refer(self, value: Any) -> dict[str, int]:
-        """The reference that is sent for an object that is not plain data. Objects of this process are kept alive."""
+    def refer(self, value: Any) -> dict[str, Any]:
+        """The reference that is sent for an object that is not plain data."""
         if type(value) is Remote:
             return {"yours": number_of(value)}
-        self.check_shareable(value)
+        if id(value) not in self._numbers and (copy := self.copies.refer(value)) is not None:
+            return {"copy": copy}
+        return self.lend(value)
+
+    def lend(self, value: Any) -> dict[str, Any]:
+        """A reference to an object that stays in this process. It is kept alive."""
         if id(value) not in self._numbers:
             self._numbers[id(value)] = len(self._objects)
             self._objects.append(value)
         return {"mine": self._numbers[id(value)]}
 
-    def _resolve(self, tag: str, number: int) -> Any:
+    def _resolve(self, tag: str, number: Any) -> Any:
+        if tag == "copy":
+            return self.copies.resolve(*number)
         if tag == "yours":
             return self._objects[number]
         if number not in self._remotes:
             self._remotes[number] = Remote(self, number)
         return self._remotes[number]
+
+
+def _is_believed(kind: type) -> bool:
+    """Whether an object may claim to be of a class.
+
+    Plain data would not have been sent as a reference, code would be inspected, and sets compare by asking the other
+    object whether it has their elements.
+    """
+    if kind.__module__ == "builtins":
+        return hasattr(kind, "__next__")
+    return not is_plain(kind) and not issubclass(kind, (collections.abc.Set, type, types.ModuleType, BaseException))
 
 
 def update_in_place(target: Any, now: Any) -> None:

@@ -84,7 +84,7 @@ class _Plugin:
         self._record.tester.is_collecting = False
         self._tests = {item.nodeid for item in session.items}
         if any(inspect.iscoroutinefunction(getattr(item, "obj", None)) for item in session.items):
-            self._record.fail_with(JUDGE_ERROR, "the tests can't be used: pytest alone does not run async functions")
+            self._record.fail_problem("pytest alone does not run async functions")
         self._report_count()
         return True
 
@@ -102,7 +102,8 @@ class _Plugin:
             self._failed.add(report.nodeid)
             self._record_failure(report)
         elif type(report) is pytest.TestReport and (report.skipped or hasattr(report, "wasxfail")):
-            self._uncounted.add(report.nodeid)
+            is_failure = self._record.skip(report.nodeid.partition("::")[2])
+            (self._failed if is_failure else self._uncounted).add(report.nodeid)
         if report.when == "teardown":
             self._ended.add(report.nodeid)
             self._report_count()
@@ -131,9 +132,7 @@ class _Plugin:
     def _record_failure(self, report: pytest.TestReport) -> None:
         test = report.nodeid.partition("::")[2]
         if isinstance(self._error, pytest.FixtureLookupError):
-            self._record.fail_with(
-                JUDGE_ERROR, f"the tests can't be used: {test}: there is no fixture that it asks for"
-            )
+            self._record.fail_problem(f"{test}: there is no fixture that it asks for")
         elif self._error is None:  # a strict test that was expected to fail has passed
             self._record.fail_with("wrong_answer", f"{test}: {report.longreprtext}")
         else:

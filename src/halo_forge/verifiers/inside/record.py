@@ -5,20 +5,21 @@ Every change is written immediately, because a run may be killed at any moment. 
 
 from __future__ import annotations
 
-import json
 import os
+from json import dumps
 
-from .peer import NotShareableError, OtherSideGone
-from .remote import MAX_DETAIL_CHARS
+from .exceptions import MAX_DETAIL_CHARS
+from .names import SOLUTION_MODULE
+from .peer import OtherSideGone
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
     from typing import Any
 
+    from .in_process import LocalSolution
     from .tester import Tester
 
 FILE = "/tests.py"  # the file name in the suite's code objects; no such file exists or can be created
-SOLUTION_MODULE = "solution"
 JUDGE_ERROR = "judge_error"
 # The first line. It is overwritten with every new count, so its length is fixed.
 _COUNT = b'{"passed": %-20d, "total": %-20d}'
@@ -34,11 +35,15 @@ class Record:
         tester: the connection to the solution.
         tests: the source of the suite, from which failures quote lines.
         outcome: the outcome of the first failure; ``None`` while there is none.
+        allows_skips: whether a test may be skipped. Otherwise the solution has caused it, and the test has failed.
     """
 
-    def __init__(self, tester: Tester, fd: int) -> None:
+    def __init__(self, tester: Tester | LocalSolution, fd: int, word: str | None = None) -> None:
+        """Write to `fd`. If the solution can write there too, the last line is recognised by `word`."""
         self.tester = tester
-        self._fd = fd
+        self._fd, self._word = fd, word
+        self._write, self._overwrite = os.write, os.pwrite  # tests may patch the module
+        self.allows_skips = True
         self.tests = ""
         self.outcome: str | None = None
         self._detail = ""
@@ -47,7 +52,7 @@ class Record:
 
     def write(self, result: dict[str, Any]) -> None:
         """Add a line."""
-        os.write(self._fd, json.dumps(result).encode() + b"\n")
+        self._write(self._fd, dumps(result).encode() + b"\n")
 
     def count(self, passed: int, total: int) -> None:
         """Overwrite the number of tests that have passed so far, and the total.
@@ -55,7 +60,7 @@ class Record:
         Ignored once the solution is gone, because no test can pass then.
         """
         if self.tester.gone is None:
-            os.pwrite(self._fd, _COUNT % (passed, total), 0)
+            self._overwrite(self._fd, _COUNT % (passed, total), 0)
 
     def fail(self, error: BaseException, test: str = "") -> None:
         """Record that a test, or the whole suite, ended with an exception.
@@ -74,6 +79,16 @@ class Record:
         if self.outcome is None:
             self.outcome, self._detail = outcome, detail[:MAX_DETAIL_CHARS]
             self.write({"outcome": self.outcome, "detail": self._detail})
+
+    def skip(self, test: str) -> bool:
+        """Record that a test was skipped. Returns whether that is a failure."""
+        if not self.allows_skips:
+            self.fail_with("wrong_answer", f"{test}: the solution skipped it")
+        return not self.allows_skips
+
+    def fail_problem(self, reason: str) -> None:
+        """Record that no answer to this problem can be judged."""
+        self.fail_with(JUDGE_ERROR, f"the tests can't be used: {reason}")
 
     def fail_suite(self, detail: str) -> None:
         """Record that the tests can't be used. This is a judge error unless they have already used the solution."""
@@ -100,6 +115,7 @@ class Record:
         outcome = "accepted" if self.outcome is None else self.outcome
         self.write({
             "outcome": outcome, "detail": self._detail, "signal": self.tester.signal, "by_end": self._by_end,
+            "missed": self.tester.missed, "word": self._word,
         })  # fmt: skip
 
     def _classify(self, error: BaseException) -> tuple[str, str]:
@@ -107,8 +123,6 @@ class Record:
             return self._end()
         if self.tester.is_from_solution(error):
             return solution_failure(error)
-        if isinstance(error, NotShareableError):
-            return JUDGE_ERROR, f"the tests can't be used: {error}; test it with a 'command' (docs/tests.md)"
         return "wrong_answer", self._failed_line(error) + exception_text(error)
 
     def _end(self) -> tuple[str, str]:

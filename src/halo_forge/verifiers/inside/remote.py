@@ -1,11 +1,11 @@
-"""Proxies for objects of the other process, the operations that they support, and its exceptions as data.
+"""Proxies for objects of the other process, and the operations that they support.
 
 The other process can't cheat in comparisons, because expected values are not sent to it. ``remote == 3`` requests the
 object's plain value and compares it in this process. Ordering and arithmetic work only between two objects of the other
 process. So an object can neither learn the value that is expected of it nor claim to be equal to it. Its other answers
 (its length, its truth value, whether it contains something) are believed, as they would be for a plain value.
 
-An exception is sent as the names of its classes, nearest first, its message and its arguments.
+A proxy tells its `Peer` whenever it can't do what the object could, because a failure may then not be the solution's.
 """
 
 from __future__ import annotations
@@ -13,14 +13,16 @@ from __future__ import annotations
 import builtins
 import operator
 
+from .exceptions import import_paths
+
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable
     from typing import Any
 
     from .peer import Peer
 
-MAX_DETAIL_CHARS = 2000
+COMPARE = "compare a value of their own with"
 _BUILTINS = ("len", "iter", "next", "reversed", "bool", "str", "repr", "hash", "int", "float")
 _OPERATORS = ("getitem", "setitem", "delitem", "contains", "neg", "pos", "abs", "invert")
 _BETWEEN_TWO = (
@@ -34,12 +36,16 @@ OPERATIONS: dict[str, Callable[..., Any]] = {
     "set": setattr,
     "delete": delattr,
     "is_instance": lambda target, value: isinstance(value, target),
+    "is_subclass": lambda target, kind: issubclass(kind, target),
+    "classes": lambda target: import_paths(type(target)),
     "enter": lambda target: type(target).__enter__(target),
     "exit": lambda target: type(target).__exit__(target, None, None, None),
     **{name: getattr(builtins, name) for name in _BUILTINS},
     **{name: getattr(operator, name) for name in ("eq", *_OPERATORS, *_BETWEEN_TWO)},
 }
-_FORWARDED_DUNDERS = frozenset({"__name__", "__qualname__", "__dict__", "__wrapped__", "__annotations__"})
+_FORWARDED_DUNDERS = frozenset({
+    "__name__", "__qualname__", "__dict__", "__wrapped__", "__annotations__", "__signature__", "__defaults__",
+})  # fmt: skip
 
 
 class Remote:
@@ -56,8 +62,14 @@ class Remote:
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("__") and name.endswith("__") and name not in _FORWARDED_DUNDERS:
+            _peer_of(self).note_miss(self, f"ask for {name} of")
             raise AttributeError(name)
         return ask(self, "get", name)
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        """The class that `isinstance` looks at after the real one."""
+        return _peer_of(self).class_of(self)
 
     def __setattr__(self, name: str, value: Any) -> None:
         ask(self, "set", name, value)
@@ -71,11 +83,21 @@ class Remote:
     def __instancecheck__(self, value: Any) -> bool:
         return type(value) is Remote and ask(self, "is_instance", value) is True
 
+    def __subclasscheck__(self, kind: Any) -> bool:
+        if type(kind) is not Remote:
+            _peer_of(self).note_miss(self, "look at the type of")
+        return type(kind) is Remote and ask(self, "is_subclass", kind) is True
+
     def __eq__(self, other: object) -> bool:
         if type(other) is Remote:
             return other is self or ask(self, "eq", other) is True
+        if other is Remote:  # as in ``type(shape) == Circle``
+            _peer_of(self).note_miss(self, "look at the type of")
         plain = ask(self, "plain")
-        return type(plain) is not Remote and bool(plain == other)
+        if type(plain) is Remote:
+            _peer_of(self).note_miss(self, COMPARE)
+            return False
+        return bool(plain == other)
 
 
 def _asked(operation: str) -> Callable[..., Any]:
@@ -85,9 +107,12 @@ def _asked(operation: str) -> Callable[..., Any]:
     return method
 
 
-def _between_two(operation: str) -> Callable[[Remote, Any], Any]:
+def _between_two(operation: str, *, is_reflected: bool = False) -> Callable[[Remote, Any], Any]:
     def method(self: Remote, other: Any) -> Any:
-        return ask(self, operation, other) if type(other) is Remote else NotImplemented
+        if type(other) is Remote and not is_reflected:
+            return ask(self, operation, other)
+        _peer_of(self).note_miss(self, "calculate with")
+        return NotImplemented
 
     return method
 
@@ -96,70 +121,22 @@ for _name in ("enter", *_BUILTINS, *_OPERATORS):
     setattr(Remote, f"__{_name}__", _asked(_name))
 for _name in _BETWEEN_TWO:
     setattr(Remote, f"__{_name.strip('_')}__", _between_two(_name))
+for _name in _BETWEEN_TWO[4:]:  # the orderings are each other's reflections
+    setattr(Remote, f"__r{_name.strip('_')}__", _between_two(_name, is_reflected=True))
+Remote.__doc__ = property(lambda self: ask(self, "get", "__doc__"))  # type: ignore[assignment]
 
 
 def ask(remote: Remote, operation: str, /, *args: Any, **kwargs: Any) -> Any:
     """Have the other process perform one of `OPERATIONS` on its object."""
+    return _peer_of(remote).ask(operation, number_of(remote), args, kwargs)
+
+
+def _peer_of(remote: Remote) -> Peer:
     peer: Peer = object.__getattribute__(remote, "_Remote__peer")
-    return peer.ask(operation, number_of(remote), args, kwargs)
+    return peer
 
 
 def number_of(remote: Remote) -> int:
     """The number by which the other process identifies the object."""
     number: int = object.__getattribute__(remote, "_Remote__number")
     return number
-
-
-def class_names(kind: type) -> list[str]:
-    """The names of an exception's class and of its bases up to the built-in ones."""
-    return [base.__name__ for base in kind.__mro__ if issubclass(base, BaseException)]
-
-
-def describe(error: BaseException, pack: Callable[[Any], Any]) -> dict[str, Any]:
-    """An exception as data. `pack` converts its arguments and a reference to the exception itself."""
-    try:
-        words = str(error)
-    except BaseException:
-        words = ""
-    description = {"error": class_names(type(error)), "words": words[:MAX_DETAIL_CHARS]}
-    try:
-        description |= {"args": pack(error.args), "object": pack(error)}
-    except BaseException:  # something can't be sent, so the message has to suffice
-        return description
-    return description
-
-
-def rebuild(description: Mapping[str, Any], known: Mapping[str, type], unpack: Callable[[Any], Any]) -> BaseException:
-    """The described exception, as an instance of its nearest class that is built in or in `known`."""
-    words = str(description.get("words", ""))[:MAX_DETAIL_CHARS]
-    args = unpack(description["args"]) if "args" in description else (words,)
-    for name in description["error"]:
-        kind = known.get(name) or getattr(builtins, name, None)
-        if not (isinstance(kind, type) and issubclass(kind, BaseException)):
-            continue
-        for arguments in (args, (words,)):
-            try:
-                error = kind(*arguments)
-            except Exception:
-                continue
-            if name in known and "object" in description:
-                error.__dict__.update(remote=unpack(description["object"]), words=words)
-            return error
-    return Exception(words)
-
-
-def exception_class(names: list[str], known: Mapping[str, type]) -> type:
-    """A class that stands for an exception class of the other process, given its name and those of its bases."""
-    bases = (known.get(name) or getattr(builtins, name, None) for name in names[1:])
-    fit = (base for base in bases if isinstance(base, type) and issubclass(base, BaseException))
-    return type(names[0], (next(fit, Exception),), {"__getattr__": _remote_attribute, "__str__": _words})
-
-
-def _remote_attribute(error: BaseException, name: str) -> Any:
-    if name.startswith("__") or "remote" not in error.__dict__:
-        raise AttributeError(name)
-    return getattr(error.__dict__["remote"], name)
-
-
-def _words(error: BaseException) -> str:
-    return str(error.__dict__.get("words", ", ".join(map(str, error.args))))

@@ -12,6 +12,8 @@ if TYPE_CHECKING:
     from types import CodeType
     from typing import Any
 
+SOLUTION_FILE, PREAMBLE_FILE = "solution.py", "preamble.py"
+UNPARSABLE = (SyntaxError, ValueError, RecursionError, MemoryError, OverflowError)  # what `compile` raises
 _BYTES_ENCODING = "latin-1"  # to carry bytes as text
 # Line starts that do not continue the prompt's function.
 _TOP_LEVEL_STARTS = ("def ", "async def ", "class ", "import ", "from ", "@", "#")
@@ -27,7 +29,7 @@ def compile_solution(code: str, prompt: str | None, prelude: str, form: str, ent
             ``program``, which is compiled exactly as it is.
 
     Raises:
-        SyntaxError, ValueError, RecursionError, MemoryError, OverflowError: it is not valid Python.
+        Exception: one of `UNPARSABLE`, if it is not valid Python.
     """
     if prompt is not None and form == "completion":
         return [_compile_completion(prompt, code)]
@@ -46,14 +48,19 @@ def compile_solution(code: str, prompt: str | None, prelude: str, form: str, ent
 
 def prompt_prelude(prompt: str, entry_point: str | None) -> ast.Module:
     """The imports and helper functions of a prompt that is code, without the function to be written."""
+    tree = parse_prompt(prompt)
+    tree.body = [node for node in tree.body if entry_point is None or getattr(node, "name", None) != entry_point]
+    return tree
+
+
+def parse_prompt(prompt: str) -> ast.Module:
+    """The tree of a prompt that is code, whose last function or method may lack its body; empty if there is none."""
     import ast  # see `syntax`
 
-    try:
-        tree = ast.parse(prompt + "\n    pass\n")
-    except SyntaxError:
-        return ast.Module([], [])
-    tree.body = [node for node in tree.body if getattr(node, "name", None) != entry_point]
-    return tree
+    for end in ("\n    pass\n", "\n        pass\n", ""):
+        with contextlib.suppress(SyntaxError):
+            return ast.parse(prompt + end)
+    return ast.Module([], [])
 
 
 def encode_prelude(codes: list[CodeType], prompt: str | None, form: str) -> str:
@@ -67,7 +74,7 @@ def referenced_names(code: CodeType) -> frozenset[str]:
 
 
 def _compile(text: str) -> CodeType:
-    return compile(text, "solution.py", "exec", dont_inherit=True)
+    return compile(text, SOLUTION_FILE, "exec", dont_inherit=True)
 
 
 def _compile_completion(prompt: str, code: str) -> CodeType:
@@ -118,7 +125,7 @@ def _with_body(prompt: str, code: str, *, only_docstring: bool = False) -> CodeT
                 tree.body, body = outside + body[1:], body[0].body
             if body:
                 function.body = before + body
-                return compile(tree, "solution.py", "exec", dont_inherit=True)
+                return compile(tree, SOLUTION_FILE, "exec", dont_inherit=True)
     return None
 
 

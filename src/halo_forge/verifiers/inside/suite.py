@@ -10,14 +10,15 @@ import builtins
 import functools
 import json
 import marshal
-import re
 import sys
 from types import ModuleType
 
+from .lending import TESTS_MODULE
+from .names import SOLUTION_MODULE, Names, free_names, missing_imports, stubs, variables
 from .peer import OtherSideGone
-from .record import FILE, SOLUTION_MODULE
-from .source import prompt_prelude, referenced_names
-from .tester import TESTS_MODULE, SolutionModule
+from .record import FILE, exception_text
+from .source import PREAMBLE_FILE, parse_prompt, prompt_prelude, referenced_names
+from .tester import SolutionModule
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
@@ -28,11 +29,11 @@ if TYPE_CHECKING:
 
     from .record import Record
     from .tester import SolutionProxies
+    from .tools import Tools
 
 _STANDARD = getattr(sys, "stdlib_module_names", sys.builtin_module_names)  # Python 3.9 lists only those without a file
 ENDED, FAILED = "<ended>", "<failed>"  # called with a test's number; no program can define such names
-# Names that have a meaning for a framework in a test file. They are not taken from the solution.
-_HOOK_NAMES = r"test|pytest|load_tests$|(setup|teardown)_?(module|function)?$|collect_ignore"
+FIXTURES = frozenset({"setUpModule", "tearDownModule"})  # unittest looks for them in the module of a test case
 CHECK = "check"  # the function of a suite that tests the function passed to it
 
 
@@ -41,62 +42,125 @@ class Suite:
 
     Attributes:
         packages: the modules outside the standard library that the tests need.
+        imports: the imports at the top level of the tests, to be tried before the solution can cause their failure.
+        preamble: the compiled preamble; ``None`` if there is none.
+        prelude: the compiled code of the prompt, without the function to be written.
+        module: the module in which all of this is executed.
     """
 
-    extra_modules: frozenset[str] = frozenset()  # that a suite can import besides the standard ones
+    extra_modules = frozenset({SOLUTION_MODULE})  # that a suite can import besides the standard ones
 
-    def __init__(self, payload: dict[str, Any]) -> None:
-        """Compile the tests and the prompt's code.
+    def __init__(self, payload: dict[str, Any], module: str, compiled: bytes = b"") -> None:
+        """Compile the tests and the problem's other code, or load what `compiled` has returned.
 
         Raises:
             Exception: of any class, if the tests can't be used.
         """
+        self.entry_point: str | None = payload["entry_point"]
+        self.module = ModuleType(module)
+        self.namespace = self.module.__dict__
+        self._parts = _load_compiled(compiled) if compiled else self._compile(payload)
+        self.code, self.imports, self.preamble, self.prelude, self.packages, sets, self.prepared = self._parts
+        self.names = Names(*sets)
+
+    @property
+    def compiled(self) -> bytes:
+        """The compiled suite as bytes."""
+        return marshal.dumps(self._parts)
+
+    def _compile(self, payload: dict[str, Any]) -> tuple[Any, ...]:
         import ast  # see `syntax`
 
-        from .syntax import imported_modules, nodes_of
+        from .syntax import bound_names, imported_modules, nodes_of, top_level_imports
 
-        self.entry_point: str | None = payload["entry_point"]
         tree = ast.parse(payload["tests"], FILE)
-        others = sorted(set(imported_modules(tree)) - {*_STANDARD, *self.extra_modules})
-        if missing := [name for name in others if not self._is_available(name)]:
+        preamble = ast.parse(payload["preamble"] or "", PREAMBLE_FILE)
+        prelude = prompt_prelude(payload["prompt"] or "", self.entry_point)
+        nodes, given = nodes_of(tree), nodes_of(preamble) + nodes_of(prelude)
+        free = free_names(nodes)
+        added = missing_imports(nodes, free - {self.entry_point} - bound_names(preamble.body + prelude.body))
+        first = sum(getattr(node, "module", None) == "__future__" for node in tree.body)
+        first += ast.get_docstring(tree) is not None
+        tree.body[first:first] = added
+        free -= bound_names(added)
+        packages = tuple(sorted(set(imported_modules(tree)) - {*_STANDARD, *self.extra_modules}))
+        if missing := [name for name in packages if not self._is_available(name)]:
             raise ImportError(f"there is no {', '.join(missing)} here; --python ENV gives packages")
-        self.packages = tuple(others)
-        self.prepare(tree)
-        self.code = compile(tree, FILE, "exec", dont_inherit=True, optimize=0)
-        self.names_used = referenced_names(self.code)
-        self.prelude: list[CodeType] = []
-        if payload["prompt"] is not None:
-            tree = prompt_prelude(payload["prompt"], self.entry_point)
-            self.inspect_nodes(nodes_of(tree))
-            self.prelude.append(compile(tree, "prompt.py", "exec", dont_inherit=True, optimize=0))  # regardless of -O
-        self.namespace: dict[str, Any] = {"__name__": TESTS_MODULE}
+        imports = _compile(top_level_imports(tree), FILE)
+        assigned = bound_names(node for node in tree.body if isinstance(node, (ast.Assign, ast.For)))
+        assigned.update(name for node in nodes + given if isinstance(node, ast.Global) for name in node.names)
+        last = parse_prompt(payload["prompt"] or "").body[-1:]
+        unfinished = {self.entry_point or "", *stubs(preamble), *stubs(prelude), *bound_names(last)}
+        self.inspect_nodes(nodes + given + added)
+        prepared = self.prepare(tree, nodes, payload["candidate"])
+        code = _compile(tree, FILE)
+        used = {name.partition(".")[0] for name in referenced_names(code)}
+        return (
+            code,
+            imports,
+            None if payload["preamble"] is None else _compile(preamble, PREAMBLE_FILE),
+            [] if payload["prompt"] is None else [_compile(prelude, "prompt.py")],
+            packages,
+            (used, free, variables(nodes, free) - {self.entry_point}, assigned, unfinished),
+            prepared,
+        )
 
-    def prepare(self, tree: ast.Module) -> None:
-        """Change the syntax tree of the tests before it is compiled."""
+    def prepare(self, tree: ast.Module, nodes: list[ast.AST], candidate: str | None) -> Any:
+        """Change the syntax tree of the tests before it is compiled. What it returns is kept as `prepared`.
+
+        Args:
+            nodes: the relevant nodes of the tree.
+            candidate: the expression for the function under test, if the problem names one.
+        """
+        raise NotImplementedError
 
     def inspect_nodes(self, nodes: list[ast.AST]) -> None:
-        """Inspect the relevant nodes of the tests or of the prompt's code before they are compiled."""
+        """Inspect the relevant nodes of the tests and of the problem's other code before they are compiled."""
 
-    def run(self, proxies: SolutionProxies, record: Record) -> None:
-        """Test the solution.
+    def execute_given_code(self, record: Record, *, with_preamble: bool) -> bool:
+        """Execute the code that precedes the solution. Returns whether it works, and records why if not."""
+        preamble = [self.preamble] if with_preamble and self.preamble is not None else []
+        for code in preamble + self.prelude:
+            try:
+                exec(code, self.namespace)
+            except (Exception, SystemExit) as error:
+                part = "preamble" if code is self.preamble else "code of the prompt"
+                record.fail_problem(f"the {part} fails: {exception_text(error)}")
+                return False
+        return True
+
+    def connect(self, proxies: SolutionProxies, tools: Tools) -> None:
+        """Give the tests stand-ins for the names of a solution in another process."""
+        for name in self.namespace.keys() - tools.values.keys():
+            if not name.startswith("__"):
+                del self.namespace[name]
+        # Names of the solution do not replace built-in ones, because the suite may rely on those.
+        wanted = {name for name in tools.needed if not hasattr(builtins, name) and name not in tools.values}
+        created = self.stand_ins(proxies, wanted)
+        self.namespace |= created
+        if SOLUTION_MODULE in self.names.used:
+            sys.modules[SOLUTION_MODULE] = SolutionModule(proxies, tools.own | created)
+
+    def stand_ins(self, proxies: SolutionProxies, wanted: set[str]) -> dict[str, Any]:
+        """Stand-ins for the entry point, and for those of the `wanted` names that the solution defines."""
+        return proxies.create(wanted, self.entry_point)
+
+    def test(self, record: Record) -> None:
+        """Test the solution, whose names are in the namespace.
 
         Raises:
             BaseException: of any class, if the suite could not continue.
         """
         raise NotImplementedError
 
-    def is_from_prompt(self, name: str) -> bool:
-        """Whether the suite uses the prompt's own definition of a name.
-
-        Classes of the prompt are taken from the solution instead, so that their objects live in its process.
-        """
-        value = self.namespace.get(name)
-        return name in self.namespace and not (isinstance(value, type) and value.__module__ == TESTS_MODULE)
-
     def _is_available(self, module: str) -> bool:
         from importlib.machinery import PathFinder  # not at the top, or forks would expose it to solutions
 
         return PathFinder.find_spec(module) is not None
+
+
+def _compile(tree: ast.Module, file: str) -> CodeType:
+    return compile(tree, file, "exec", dont_inherit=True, optimize=0)  # with assertions, regardless of -O
 
 
 _load_compiled = functools.lru_cache(1)(marshal.loads)  # one is enough, because samples often come problem by problem
@@ -105,38 +169,16 @@ _load_compiled = functools.lru_cache(1)(marshal.loads)  # one is enough, because
 class AssertionSuite(Suite):
     """Executes the tests, each of which can fail on its own (`syntax`)."""
 
-    def __init__(self, payload: dict[str, Any], compiled: bytes = b"") -> None:
-        """Load a suite that was compiled ahead of time (`halo_forge.verifiers.python`), or compile it; see `Suite`."""
-        if not compiled:
-            super().__init__(payload)
-            return
-        self.entry_point = payload["entry_point"]
-        self.code, self.names_used, self.packages, self.prelude, self._tests = _load_compiled(compiled)
-        self.namespace = {"__name__": TESTS_MODULE}
+    def prepare(self, tree: ast.Module, nodes: list[ast.AST], candidate: str | None) -> int:
+        """Wrap the tests, and count them."""
+        from .syntax import add_missing_calls, wrap_tests
 
-    def prepare(self, tree: ast.Module) -> None:
-        from .syntax import nodes_of, wrap_tests
+        return wrap_tests(tree, nodes + add_missing_calls(tree, nodes, candidate))
 
-        nodes = nodes_of(tree)
-        self.inspect_nodes(nodes)
-        self._tests = wrap_tests(tree, nodes, check_is_called=self.entry_point is not None)
-
-    @property
-    def compiled(self) -> bytes:
-        """The compiled suite as bytes, to be passed to `__init__`."""
-        return marshal.dumps((self.code, self.names_used, self.packages, self.prelude, self._tests))
-
-    def run(self, proxies: SolutionProxies, record: Record) -> None:
-        counter = _TestCounter(record, self._tests)
+    def test(self, record: Record) -> None:
+        counter = _TestCounter(record, self.prepared)
         self.namespace |= {ENDED: counter.ended, FAILED: counter.failed}
-        # Names of the solution do not replace built-in ones, because the suite may rely on those.
-        wanted = {name for name in self.names_used if not hasattr(builtins, name) and not self.is_from_prompt(name)}
-        self.namespace |= proxies.create(wanted, self.entry_point)
-        solutions_check = self.namespace.get(CHECK)  # the solution may define one too
         exec(self.code, self.namespace)
-        check = self.namespace.get(CHECK)
-        if self.entry_point is not None and check is not solutions_check and callable(check):
-            check(self.namespace[self.entry_point])
         counter.close()
 
 
@@ -183,45 +225,43 @@ class _TestCounter:
 class FrameworkSuite(Suite):
     """A test file for pytest or unittest, which imports the solution. It is executed before any test is run."""
 
-    def __init__(self, payload: dict[str, Any], run_tests: Callable[[ModuleType, Record], None]) -> None:
-        """Compile the test file; `run_tests` has the framework run the tests of the module."""
-        self.extra_modules = frozenset({SOLUTION_MODULE, payload["framework"]})
-        super().__init__(payload)
+    def __init__(self, payload: dict[str, Any], module: str, run_tests: Callable[[ModuleType, Record], None]) -> None:
+        """Compile the test file; `run_tests` has the framework run the tests of a module."""
+        self.extra_modules = self.extra_modules | {payload["framework"]}
+        super().__init__(payload, module)
         self._run_tests = run_tests
 
-    def prepare(self, tree: ast.Module) -> None:
+    def prepare(self, tree: ast.Module, nodes: list[ast.AST], candidate: str | None) -> set[str]:
         """Remove statements that would start the framework, and collect the names that the file binds."""
         from .syntax import bound_names, starts_framework
 
         tree.body = [node for node in tree.body if not starts_framework(node)]
-        self._bound = bound_names(tree.body)
+        return bound_names(tree.body)
 
-    def run(self, proxies: SolutionProxies, record: Record) -> None:
-        module = ModuleType(TESTS_MODULE)
-        module.__dict__.update(self.namespace, **self._solution_names(proxies), __file__=FILE)
-        sys.modules[TESTS_MODULE] = module
+    def stand_ins(self, proxies: SolutionProxies, wanted: set[str]) -> dict[str, Any]:
+        asked = {}
+        if self.entry_point in self.names.used - self.prepared:  # even if the name is built in
+            asked[self.entry_point] = proxies.get(self.entry_point)
+        return proxies.create(wanted - self.prepared - FIXTURES) | asked
+
+    def test(self, record: Record) -> None:
+        self.namespace["__file__"] = FILE
+        sys.modules[self.module.__name__] = self.module
         try:
-            exec(self.code, module.__dict__)
+            exec(self.code, self.namespace)
         except OtherSideGone:
             raise
         except BaseException as error:
             record.fail_loading(error)
             return
-        self._run_tests(module, record)
-
-    def _solution_names(self, proxies: SolutionProxies) -> dict[str, object]:
-        """Create the module ``solution``; returns stand-ins for the names that the file uses without importing them."""
-        used = {name for name in self.names_used - self._bound if not re.match(_HOOK_NAMES, name, re.IGNORECASE)}
-        wanted = {name for name in used if not hasattr(builtins, name) and not self.is_from_prompt(name)}
-        asked = {}
-        if self.entry_point in used:  # even if the name is built in or defined by the prompt
-            asked[self.entry_point] = proxies.get(self.entry_point)
-        made = proxies.create(wanted) | asked
-        sys.modules[SOLUTION_MODULE] = SolutionModule(proxies, made)
-        return made
+        own = ModuleType(self.module.__name__)  # tests and hooks of the solution do not count
+        vars(own).update(
+            {name: self.namespace[name] for name in self.namespace if name in self.prepared}, __file__=FILE
+        )
+        self._run_tests(own, record)
 
 
 def main(words: list[str]) -> None:
     """Compile a suite of assertions for later runs, because only this version of Python can."""
     with open(int(words[1]), "rb") as payload, open(int(words[2]), "wb") as result:
-        result.write(AssertionSuite(json.loads(payload.read())).compiled)
+        result.write(AssertionSuite(json.loads(payload.read()), TESTS_MODULE).compiled)

@@ -17,13 +17,23 @@ from __future__ import annotations
 import ast
 import functools
 
+from .names import SOLUTION_MODULE
 from .suite import CHECK, ENDED, FAILED
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Iterator
+    from typing import Any
 
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
+_CANDIDATES = (
+    "candidate",
+    "f",
+    "fn",
+    "func",
+    "function",
+    "solution",
+)  # how tests name the function that they are given
 
 
 def nodes_of(tree: ast.AST) -> list[ast.AST]:
@@ -70,25 +80,89 @@ def _statements(node: ast.AST) -> Iterator[ast.AST]:
             yield from within
 
 
-def wrap_tests(tree: ast.Module, nodes: list[ast.AST], *, check_is_called: bool) -> int:
-    """Wrap the tests of a suite; returns how many there are.
+def top_level_imports(tree: ast.Module) -> ast.Module:
+    """The imports that code executes in any case, except those of the solution."""
+    imports = [node for node in tree.body if isinstance(node, (ast.Import, ast.ImportFrom))]
+    return ast.Module([node for node in imports if SOLUTION_MODULE not in imported_modules(ast.Module([node], []))], [])
 
-    Args:
-        nodes: the relevant nodes of the tree (`nodes_of`).
-        check_is_called: ``check`` is called after the suite, even if the suite does not call it.
+
+def uncalled_tests(
+    tree: ast.Module, nodes: list[ast.AST]
+) -> list[ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef]:
+    """The definitions that a framework would collect as tests, and that nothing in the suite uses."""
+    guarded = {id(node) for statement in tree.body if _is_main_guard(statement) for node in nodes_of(statement)}
+    used = {node.id for node in nodes if isinstance(node, ast.Name) and id(node) not in guarded}
+    return [node for node in tree.body if isinstance(node, _DEFINITIONS) and node.name not in used and _is_test(node)]
+
+
+def _is_test(node: ast.stmt) -> bool:
+    if isinstance(node, ast.ClassDef):
+        return (node.name.startswith("Test") or is_test_case(node)) and any(map(_is_test, node.body))
+    return isinstance(node, _DEFINITIONS) and node.name.startswith("test")
+
+
+def is_test_case(node: ast.AST) -> bool:
+    """Whether a node defines a test case of unittest."""
+    return isinstance(node, ast.ClassDef) and any(ast.unparse(base).endswith("TestCase") for base in node.bases)
+
+
+def call_of(test: ast.stmt, candidate: str | None) -> str | None:
+    """The call of a test function; ``None`` if it takes a framework to run it."""
+    if not isinstance(test, ast.FunctionDef) or test.decorator_list:
+        return None
+    required = [arg.arg for arg in test.args.args[: len(test.args.args) - len(test.args.defaults)]]
+    if not required:
+        return f"{test.name}()"
+    takes_candidate = candidate is not None and len(required) == 1 and required[0] in (*_CANDIDATES, candidate)
+    return f"{test.name}({candidate})" if takes_candidate else None
+
+
+def add_missing_calls(tree: ast.Module, nodes: list[ast.AST], candidate: str | None) -> list[ast.AST]:
+    """Append calls of ``check`` and of test functions that nothing calls; returns the nodes that were added.
+
+    A suite that would still test nothing gets the statements under ``if __name__ == "__main__"``.
     """
+    calls = [call_of(test, candidate) for test in uncalled_tests(tree, nodes) if test.name != candidate]
+    if candidate is not None and candidate != CHECK and CHECK in bound_names(tree.body) and not _calls_check(tree):
+        calls.append(f"{CHECK}({candidate})")
+    added = ast.parse("\n".join(filter(None, calls)))
+    ast.increment_lineno(added, (tree.body[-1].end_lineno or 0) if tree.body else 0)  # so that no line is quoted for it
+    tree.body += added.body
+    if not added.body and not has_tests(tree):
+        tree.body = [part for node in tree.body for part in (_guarded(node) if _is_main_guard(node) else [node])]
+    return nodes_of(added)
+
+
+def _guarded(guard: Any) -> list[ast.stmt]:
+    return [node for node in guard.body if not starts_framework(node)]
+
+
+def _calls_check(tree: ast.Module) -> bool:
+    return any(isinstance(node, ast.Expr) and _calls(node.value, {CHECK}) for node in tree.body)
+
+
+def has_tests(tree: ast.Module) -> bool:
+    """Whether executing a suite executes a test."""
+    asserting = _asserting_names(tree)
+    return any(_is_test_statement(node, asserting) for node in tree.body)
+
+
+def _is_test_statement(node: ast.stmt, asserting: Container[str]) -> bool:
+    return not isinstance(node, _DEFINITIONS) and not _is_main_guard(node) and _holds_assertion(node, asserting)
+
+
+def wrap_tests(tree: ast.Module, nodes: list[ast.AST]) -> int:
+    """Wrap the tests of a suite, given its relevant nodes (`nodes_of`); returns how many there are."""
     asserting = _asserting_names(tree)
     owners: list[ast.Module | ast.FunctionDef] = [tree]
-    check = _splittable_check(tree, nodes, check_is_called=check_is_called)
+    check = _splittable_check(tree, nodes)
     if check is not None:
         asserting.discard(CHECK)  # its statements are counted instead
         owners.append(check)
     count = 0
     for owner in owners:
         for position, statement in enumerate(owner.body):
-            if isinstance(statement, _DEFINITIONS) or _is_main_guard(statement):
-                continue
-            if _holds_assertion(statement, asserting):
+            if _is_test_statement(statement, asserting):
                 owner.body[position] = _wrapped(statement, count)
                 count += 1
     return count
@@ -104,10 +178,10 @@ def _asserting_names(tree: ast.Module) -> set[str]:
     return found
 
 
-def _splittable_check(tree: ast.Module, nodes: list[ast.AST], *, check_is_called: bool) -> ast.FunctionDef | None:
+def _splittable_check(tree: ast.Module, nodes: list[ast.AST]) -> ast.FunctionDef | None:
     found = [node for node in tree.body if isinstance(node, ast.FunctionDef) and node.name == CHECK]
     calls = sum(isinstance(node, ast.Expr) and _calls(node.value, {CHECK}) for node in tree.body)
-    if not found or not (calls or check_is_called):
+    if not found or not calls:
         return None
     uses = sum(isinstance(node, ast.Name) and node.id == CHECK for node in nodes)
     return found[-1] if uses == calls else None
@@ -155,11 +229,11 @@ def bound_names(nodes: Iterable[ast.AST]) -> set[str]:
         if isinstance(node, _DEFINITIONS):
             found.add(node.name)
         elif isinstance(node, (ast.Import, ast.ImportFrom)):
-            if getattr(node, "module", None) != "solution":
+            if getattr(node, "module", None) != SOLUTION_MODULE:
                 found |= {(alias.asname or alias.name).partition(".")[0] for alias in node.names}
         elif isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
             found.add(node.id)
-        elif not isinstance(node, ast.Lambda):
+        elif not isinstance(node, (ast.Lambda, ast.Assert)):  # assertions are most of a suite
             found |= bound_names(ast.iter_child_nodes(node))
     return found
 

@@ -1,32 +1,31 @@
 """The suite's end of the connection, and stand-ins for the names of a solution.
 
-It does not trust the candidate, and limits access to the suite's objects.
+It does not trust the candidate, and limits access to the suite's objects (`lending`).
 """
 
 from __future__ import annotations
 
 import types
 
-from .peer import ChannelError, NotShareableError, OtherSideGone, Peer
-from .remote import Remote, exception_class
+from .copies import Copies
+from .exceptions import exception_class
+from .lending import TESTS_MODULE, is_allowed, is_only_called
+from .peer import ChannelError, OtherSideGone, Peer
+from .remote import COMPARE, Remote
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from typing import Any
 
+    from .names import Names
+
     WaitForExit = Callable[[float], int | None]
 
-TESTS_MODULE = "tests"  # the suite's module name, also in ``__module__`` of its classes
 _FROM_SOLUTION = "raised by the solution"
 _MODULE = 0  # the number under which the candidate holds the solution's module
 _EXIT_TIMEOUT_S = 0.5  # enough on a busy machine
-# What a solution may do with every object that the suite passes to it, and with those of the suite's own classes.
-_OPERATIONS = frozenset({"call", "iter", "next"})
-_OWN_CLASS_OPERATIONS = frozenset({
-    "get", "set", "len", "iter", "reversed", "bool", "str", "repr", "hash", "getitem", "setitem", "delitem",
-    "contains", "eq", "lt", "le", "gt", "ge", "add", "sub", "mul", "neg", "plain",
-})  # fmt: skip
+_INSPECTION = frozenset({"__signature__", "__defaults__"})  # what `inspect` wants of a function
 
 
 class Tester(Peer):
@@ -37,6 +36,10 @@ class Tester(Peer):
         signal: the signal that ended its process, if one did.
         was_used: the solution has received a request, not counting those of a framework that collects tests.
         is_collecting: a framework is collecting tests now, and inspects every object to find them.
+        missed: the first thing that may have gone differently than in one process; ``None`` if there was none. It
+            depends on what the tests do and name, so that a solution can't bring it about at will.
+        names: the names of the suite.
+        stand_ins: by name, what the suite has taken from the solution.
     """
 
     def __init__(self, reader: int, writer: int, wait_for_exit: WaitForExit) -> None:
@@ -46,12 +49,15 @@ class Tester(Peer):
             wait_for_exit: waits at most the given number of seconds for the candidate to end. It returns the exit code,
                 or minus the signal; ``None`` if the candidate still runs.
         """
-        super().__init__(reader, writer)
+        super().__init__(reader, writer, Copies(TESTS_MODULE, 1))
         self._wait_for_exit = wait_for_exit
         self.gone: str | None = None
         self.signal: int | None = None
         self.was_used = False
         self.is_collecting = False
+        self.missed: str | None = None
+        self.names: Names
+        self.stand_ins: dict[str, Any] = {}
 
     def receive(self) -> dict[str, Any]:
         """The next message from the candidate.
@@ -106,18 +112,47 @@ class Tester(Peer):
         """Whether the solution raised an exception."""
         return _FROM_SOLUTION in error.__dict__
 
-    def check_shareable(self, value: Any) -> None:
-        """See `Peer.check_shareable`. Callables, iterators and objects of the suite's own classes are allowed."""
-        if not (callable(value) or hasattr(type(value), "__next__") or _is_from_suite(value)):
-            raise NotShareableError(f"a test can't pass a {type(value).__name__} to the solution")
+    def lend(self, value: Any) -> dict[str, Any]:
+        if not is_only_called(value):
+            self.note(f"pass an object of the class {type(value).__name__} to the solution")
+        return super().lend(value)
 
     def perform(self, operation: str, target: Any, args: list[Any], kwargs: dict[str, Any]) -> Any:
-        """See `Peer.perform`. Only some operations are allowed, and none that could lead to a frame of the suite."""
-        allowed = operation in _OPERATIONS or (operation in _OWN_CLASS_OPERATIONS and _is_from_suite(target))
-        if not allowed or (operation in ("get", "set") and (type(args[0]) is not str or args[0].startswith("_"))):
-            refusal = AttributeError if operation == "get" else TypeError  # functools.wraps ignores AttributeError
-            raise refusal(f"a solution can't {operation} a {type(target).__name__} of the tests")
+        """See `Peer.perform`. No operation is allowed that could lead to a frame of the suite."""
+        if not is_allowed(operation, target, args):
+            if args[0] in _INSPECTION:
+                self.note("pass a function that the solution inspects")
+            # functools.wraps ignores AttributeError
+            raise AttributeError(f"a solution can't {operation} {args[0]!r} of a {type(target).__name__} of the tests")
         return super().perform(operation, target, args, kwargs)
+
+    def class_of(self, remote: Remote) -> type:
+        if self.is_collecting or self._is_stand_in(remote):  # frameworks ask this of every name of a test file
+            return Remote
+        return super().class_of(remote)
+
+    def note_miss(self, remote: Remote, action: str) -> None:
+        if self.missed is not None or self.is_collecting:
+            return
+        if self._is_stand_in(remote):
+            if action != COMPARE:
+                self.note(f"{action} a function or class of the solution")
+            return
+        module, name = next(iter(self.classes_of(remote)), ("", ""))
+        library = module.partition(".")[0]
+        is_of_library = library not in ("solution", "unittest") and library in self.names.used
+        # ``Solution`` only holds the function, whose result is plain data.
+        is_asked_for = name in self.stand_ins and name[0].isupper() and name != "Solution"
+        if is_of_library or is_asked_for:
+            self.note(f"{action} an object of the class {name}")
+
+    def note(self, miss: str) -> None:
+        """Set `missed`, unless it is set. `miss` continues "the tests"."""
+        if self.missed is None:
+            self.missed = miss
+
+    def _is_stand_in(self, remote: Remote) -> bool:
+        return any(remote is stand_in for stand_in in self.stand_ins.values())
 
     def _note_exit(self) -> None:
         """Find out how the candidate's process ended."""
@@ -129,10 +164,6 @@ class Tester(Peer):
         if status is not None and status < 0:
             self.signal = -status
             self.gone = f"was ended by signal {self.signal}"
-
-
-def _is_from_suite(value: Any) -> bool:
-    return type(value).__module__ == TESTS_MODULE
 
 
 class SolutionProxies:
@@ -155,6 +186,7 @@ class SolutionProxies:
         wanted = self.kinds.keys() & {*names, entry_point}
         bases_first = sorted(wanted, key=lambda name: len(self.kinds[name]))  # for exceptions
         created = {name: self._create(name) for name in bases_first} | asked
+        self._tester.stand_ins |= created
         self._tester.was_used = any(
             type(value) is not Remote and type(self.kinds.get(name)) is not list for name, value in created.items()
         )
@@ -164,7 +196,10 @@ class SolutionProxies:
         """The stand-in for a name. If there is no such name, raises the exception of the solution's process."""
         if type(self.kinds.get(name)) is list:
             return self._create(name)
-        return self._tester.ask("get", _MODULE, (name,), {})
+        value = self._tester.stand_ins[name] = self._tester.ask("get", _MODULE, (name,), {})
+        if type(value) is not Remote and name in self._tester.names.variables:
+            self._tester.note(f"read the solution's variable {name}, which is copied once")
+        return value
 
     def set(self, name: str, value: Any) -> None:
         """Assign a new value to a name in the solution's process."""

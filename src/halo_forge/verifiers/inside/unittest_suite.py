@@ -68,6 +68,7 @@ class _Result(unittest.TestResult):
             self.addError(subtest, err)
 
     def addSkip(self, test: unittest.TestCase, reason: str) -> None:
+        self._fails |= self._record.skip(_name(test))
         self._counts = self._counts and isinstance(test, _SUBTEST)
 
     def addExpectedFailure(self, test: unittest.TestCase, err: ErrorInfo) -> None:
@@ -82,6 +83,9 @@ class _Result(unittest.TestResult):
     def close(self) -> None:
         """Record a failure if no test has passed, and report the final count."""
         if self._record.outcome is not None:
+            return
+        if self._passed < self._total and not self._record.allows_skips:
+            self._record.fail_with("wrong_answer", f"only {self._passed} of {self._total} tests were run")
             return
         if self._passed == 0:
             self._record.fail_suite("no test of the file was run to its end; all were skipped or expected to fail")

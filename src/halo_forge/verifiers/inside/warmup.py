@@ -12,6 +12,7 @@ import os
 import sys
 
 from .candidate import Candidate, run
+from .copies import Copies
 from .peer import ChannelError, Peer
 from .source import encode_prelude
 
@@ -33,9 +34,9 @@ def warm_up() -> None:
 def _run_once() -> None:
     from_tester, to_candidate = os.pipe()
     from_candidate, to_tester = os.pipe()
-    tester = Peer(from_candidate, to_candidate)
+    tester = Peer(from_candidate, to_candidate, Copies("tests", 1))
     source = {"code": _SOLUTION, "prompt": _PROMPT, "form": "solution", "entry_point": "f"}
-    tester.send({**source, "preamble": None, "prelude": encode_prelude([], _PROMPT, "solution")})
+    tester.send({**source, "prelude": encode_prelude([], _PROMPT, "solution")})
     for args in (*([argument, argument] for argument in _ARGUMENTS), []):  # the last call raises an exception
         tester.send({"do": "call", "on": 1, "names": [], "args": args})
     os.write(to_candidate, _NO_JSON)  # at the end of the stream, a candidate would end the process

@@ -4,7 +4,7 @@ None, booleans, floats, strings, short integers and lists are sent as they are. 
 with one tag. A value is encoded as the nearest built-in or well-known type among its bases, and its own methods are
 ignored: an object that overrides ``__eq__`` arrives without the override. An object without such a base is sent as a
 numbered reference. ``refer`` returns it or raises an exception: ``{"mine": n}`` if the sender holds the object,
-``{"yours": n}`` if the receiver does. ``resolve`` returns the object for a tag and a number.
+``{"yours": n}`` if the receiver does, ``{"copy": …}`` if both do (`copies`). ``resolve`` returns the object for these.
 
 Only `decode` has to handle untrusted data. It creates only values of the types below, and raises some `Exception` on
 malformed data.
@@ -24,10 +24,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from typing import Any
 
-    Refer = Callable[[Any], dict[str, int]]
-    Resolve = Callable[[str, int], Any]
+    Refer = Callable[[Any], dict[str, Any]]
+    Resolve = Callable[[str, Any], Any]
 
-REFERENCES = ("mine", "yours")
+REFERENCES = ("mine", "yours", "copy")
 _JSON_TYPES = frozenset({type(None), bool, float, str})
 IMMUTABLE = _JSON_TYPES | {int}
 _HEX_FROM = 1 << 2048  # sent in hex from here on: decimal digits are slow, and Python refuses many thousands
@@ -58,6 +58,11 @@ def decode(data: Any, resolve: Resolve) -> Any:
         return data
     ((tag, content),) = data.items()
     return resolve(tag, content) if tag in REFERENCES else _DECODERS[tag](content, resolve)
+
+
+def is_plain(kind: type) -> bool:
+    """Whether objects of a class are sent as data."""
+    return any(base in _ENCODERS or _lazy_encoder(base) is not None for base in kind.__mro__)
 
 
 def _encode_all(values: Iterable[Any], refer: Refer) -> list[Any]:
@@ -137,6 +142,7 @@ _ENCODERS: dict[type, Callable[[Any, Refer], Any]] = {
     bytearray: lambda v, r: {"bytearray": bytearray.hex(v)},
     complex: lambda v, r: {"complex": [v.real, v.imag]},
     range: lambda v, r: {"range": [encode(part, r) for part in (v.start, v.stop, v.step)]},
+    slice: lambda v, r: {"slice": [encode(part, r) for part in (v.start, v.stop, v.step)]},
     type: _encode_class,
     collections.Counter: lambda v, r: {"Counter": _encode_pairs(v, r)},
     collections.OrderedDict: lambda v, r: {"OrderedDict": _encode_pairs(v, r)},
@@ -152,6 +158,8 @@ _LAZY_ENCODERS: dict[str, Callable[[Any, Refer], Any]] = {
     "datetime.date": lambda v, r: {"date": sys.modules["datetime"].date.isoformat(v)},
     "datetime.time": lambda v, r: {"time": sys.modules["datetime"].time.isoformat(v)},
     "datetime.timedelta": lambda v, r: {"timedelta": [v.days, v.seconds, v.microseconds]},
+    "array.array": lambda v, r: {"array": [v.typecode, v.tobytes().hex()]},
+    "uuid.UUID": lambda v, r: {"uuid": hex(v.int)},
     "pathlib.PurePath": _encode_path,
     "pathlib._local.PurePath": _encode_path,  # its module in some versions of Python
     "numpy.generic": lambda v, r: encode(v.item(), r),
@@ -216,6 +224,7 @@ _DECODERS: dict[str, Callable[[Any, Resolve], Any]] = {
     "bytearray": lambda c, r: bytearray.fromhex(c),
     "complex": lambda c, r: complex(*c),
     "range": lambda c, r: range(*_decode_all(c, r)),
+    "slice": lambda c, r: slice(*_decode_all(c, r)),
     "class": _decode_class,
     "Counter": lambda c, r: collections.Counter(dict(_decode_pairs(c, r))),
     "OrderedDict": lambda c, r: collections.OrderedDict(_decode_pairs(c, r)),
@@ -227,6 +236,8 @@ _DECODERS: dict[str, Callable[[Any, Resolve], Any]] = {
     # These modules are imported only if they are needed.
     "decimal": lambda c, r: __import__("decimal").Decimal(c),
     "fraction": lambda c, r: __import__("fractions").Fraction(*_decode_all(c, r)),
+    "array": lambda c, r: __import__("array").array(c[0], bytes.fromhex(c[1])),
+    "uuid": lambda c, r: __import__("uuid").UUID(int=int(c, 16)),
     "path": lambda c, r: __import__("pathlib").Path(c),
     "ndarray": _decode_array,
     "DataFrame": lambda c, r: build_frame(decode(c, r)),

@@ -1,5 +1,4 @@
-# outcome: judge_error
-# detail: a test can't pass a SimpleNamespace to the solution
+# outcome: accepted
 # entry_point: width
 def width(shape):
     return shape.width

@@ -1,0 +1,119 @@
+"""Copies objects of the classes that a problem defines for its tests and its solution, such as ``ListNode``.
+
+Each process has its own definition of such a class, so the solution can't change what the tests compute with it. An
+object has the same number in both processes and exists once in each, so cycles and identity survive. Its attributes are
+sent with every message that reaches it, and sent back with the answer.
+
+Limits: a change that is made between two calls is seen only once the object is passed again.
+"""
+
+from __future__ import annotations
+
+from enum import Enum
+from types import MemberDescriptorType
+
+from .exceptions import is_data
+
+TYPE_CHECKING = False  # importing typing takes longer than everything this module does
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+    from typing import Any
+
+
+class Copies:
+    """The copied objects of one process.
+
+    Attributes:
+        unsent: by number, the objects whose attributes have to go with the next message.
+    """
+
+    def __init__(self, module: str, step: int) -> None:
+        """Copy objects of classes of `module`. The two processes count in opposite directions: `step` is 1 or -1."""
+        self._module, self._step = module, step
+        self._names: frozenset[str] = frozenset()
+        self._namespace: Mapping[str, Any] = {}
+        self._objects: dict[int, Any] = {}
+        self._numbers: dict[int, int] = {}  # by id()
+        self.unsent: dict[int, Any] = {}
+
+    def share(self, names: Iterable[str], namespace: Mapping[str, Any]) -> None:
+        """Name the classes. They are looked up when they are needed, because a solution may define them again."""
+        self._names, self._namespace = frozenset(names), namespace
+
+    def shared_class(self, name: str) -> type | None:
+        """This process's class of that name, if it is shared."""
+        return self._namespace[name] if name in self._names else None
+
+    def refer(self, value: Any) -> list[Any] | None:
+        """What stands for a shared class, a member of it, or an object of it; ``None`` for any other value."""
+        is_class = issubclass(type(value), type)
+        kind = value if is_class else type(value)
+        if kind.__name__ not in self._names or kind.__module__ != self._module:
+            return None
+        if is_class:
+            return [kind.__name__, None]
+        if issubclass(kind, Enum):
+            return [kind.__name__, [value.value]]
+        if id(value) not in self._numbers:
+            self._add(self._step * (len(self._objects) + 1), value)
+        self.unsent[self._numbers[id(value)]] = value
+        return [kind.__name__, self._numbers[id(value)]]
+
+    def resolve(self, name: str, which: Any) -> Any:
+        """The value that `refer` has described. An object that is new gets its attributes from `receive`."""
+        kind = self.shared_class(name)
+        if kind is None:
+            raise KeyError(name)
+        if which is None:
+            return kind
+        if issubclass(kind, Enum):
+            return kind(*which)
+        if which not in self._objects:
+            self._add(which, object.__new__(kind))
+        return self._objects[which]
+
+    def send(self, pack: Callable[[Any], Any]) -> list[Any]:
+        """The attributes of the unsent objects and of all that they reach. A loop, because lists of nodes are long."""
+        states: dict[int, Any] = {}
+        while self.unsent:
+            number, value = self.unsent.popitem()
+            if number not in states:
+                attributes = _attributes(value)
+                states[number] = [type(value).__name__, number, list(attributes), pack(list(attributes.values()))]
+        return list(reversed(states.values()))  # parts first, which a set or a key of the whole may have to hash
+
+    def receive(self, states: list[Any], unpack: Callable[[Any], Any]) -> dict[int, Any]:
+        """Update the objects with what `send` returned, and return them by number."""
+        for name, number, names, values in states:
+            _assign(self.resolve(name, int(number)), dict(zip(names, unpack(values))))  # noqa: B905 - see `peer`
+        return {number: self._objects[number] for _, number, _, _ in states}
+
+    def _add(self, number: int, value: Any) -> None:
+        self._objects[number], self._numbers[id(value)] = value, number
+
+
+def can_be_copied(kind: type) -> bool:
+    """Whether attributes are all that an object of a class has, unlike one that is also a list or an exception."""
+    plain = (kind.__module__, "abc", "typing", "collections.abc")
+    return issubclass(kind, Enum) or all(base.__module__ in plain for base in kind.__mro__[:-1])
+
+
+def _slots(kind: type) -> list[str]:
+    if not hasattr(kind, "__slots__"):
+        return []
+    return [name for base in kind.__mro__ for name, it in vars(base).items() if type(it) is MemberDescriptorType]
+
+
+def _attributes(value: Any) -> dict[str, Any]:
+    in_slots = {name: getattr(value, name) for name in _slots(type(value)) if hasattr(value, name)}
+    return {**getattr(value, "__dict__", {}), **in_slots}
+
+
+def _assign(value: Any, attributes: dict[str, Any]) -> None:
+    kind = type(value)
+    for name in _slots(kind):
+        if name in attributes:
+            object.__setattr__(value, name, attributes.pop(name))
+    if hasattr(value, "__dict__"):
+        vars(value).clear()
+        vars(value).update({name: part for name, part in attributes.items() if is_data(kind, name)})

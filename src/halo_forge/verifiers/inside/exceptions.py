@@ -1,0 +1,124 @@
+"""Exceptions as data, so that one that is raised in one process can be caught in the other.
+
+An exception is sent as its classes, nearest first, its message, its arguments and its attributes. It arrives as the
+nearest class that the receiver has: one that is built in, one of a library that it has imported, or one that both sides
+know by name. Nothing is imported for it.
+"""
+
+from __future__ import annotations
+
+import builtins
+import sys
+
+TYPE_CHECKING = False  # importing typing takes longer than everything this module does
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+    from typing import Any
+
+MAX_DETAIL_CHARS = 2000
+ORIGINAL = "the exception of the other process"  # a key of `__dict__` that no attribute can have
+_WORDS = "its message"
+# Their exceptions skip a test, end a run, or mean something else to the tester. So a solution can't raise them there.
+_FRAMEWORKS = frozenset({"unittest", "pytest", "_pytest", "pluggy", "bdb", __name__.partition(".")[0]})
+_PROGRAMS = frozenset({"solution", "tests", "__main__"})  # modules that differ between the two processes
+
+
+def class_names(kind: type) -> list[str]:
+    """The names of an exception's class and of its bases up to the built-in ones."""
+    return [base.__name__ for base in kind.__mro__ if issubclass(base, BaseException)]
+
+
+def import_paths(kind: type) -> list[list[str]]:
+    """The module and the qualified name of a class and of each of its bases, nearest first."""
+    return [[str(base.__module__), base.__qualname__] for base in kind.__mro__]
+
+
+def library_class(module: str, name: str) -> type | None:
+    """The class of a library that is imported here; ``None`` if there is none, or if it is a test framework's."""
+    if module in _PROGRAMS or module.partition(".")[0] in _FRAMEWORKS:
+        return None
+    found: Any = sys.modules.get(module)
+    for part in name.split("."):
+        found = getattr(found, "__dict__", {}).get(part)
+    # A module also has the classes that it imported.
+    return found if isinstance(found, type) and found.__module__ == module else None
+
+
+def describe(error: BaseException, pack: Callable[[Any], Any]) -> dict[str, Any]:
+    """An exception as data. `pack` converts its arguments, its attributes and a reference to the exception itself."""
+    try:
+        words = str(error)
+    except BaseException:
+        words = ""
+    kind = type(error)
+    description: dict[str, Any] = {"error": class_names(kind), "words": words[:MAX_DETAIL_CHARS]}
+    try:
+        description["paths"] = import_paths(kind)
+        description["args"] = pack(_arguments(error))
+        description["object"] = pack(error.__dict__.get(ORIGINAL, error))
+        description["attributes"] = pack({name: value for name, value in vars(error).items() if name.isidentifier()})
+    except BaseException:  # something can't be sent, so the rest has to suffice
+        return description
+    return description
+
+
+def _arguments(error: BaseException) -> tuple[Any, ...]:
+    if isinstance(error, OSError) and error.filename is not None:  # it is not among the arguments
+        return (error.errno, error.strerror, error.filename, None, error.filename2)
+    return error.args
+
+
+def rebuild(description: Mapping[str, Any], known: Mapping[str, type], unpack: Callable[[Any], Any]) -> BaseException:
+    """The described exception, as an instance of its nearest class that is built in, imported or in `known`."""
+    original = unpack(description["object"]) if "object" in description else None
+    if issubclass(type(original), BaseException):  # it was raised here, and the other process did not catch it
+        return original  # type: ignore[return-value]
+    words = str(description.get("words", ""))[:MAX_DETAIL_CHARS]
+    args = unpack(description["args"]) if "args" in description else (words,)
+    attributes = unpack(description["attributes"]) if "attributes" in description else {}
+    for module, name in description.get("paths") or (("builtins", name) for name in description["error"]):
+        kind = library_class(module, name) or known.get(name.rpartition(".")[2])
+        if kind is None or not issubclass(kind, BaseException):
+            continue
+        error = _create(kind, args, attributes, words)
+        if error is not None:
+            error.__dict__.update({ORIGINAL: original, _WORDS: words})
+            return error
+    return Exception(words)
+
+
+def _create(kind: type[BaseException], args: Any, attributes: dict[str, Any], words: str) -> BaseException | None:
+    """An exception, without calling a constructor of a library: most take other arguments than they pass on."""
+    built_in: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
+    for arguments in (args, (words,)):
+        try:
+            error: BaseException = built_in.__new__(kind, *arguments)
+            built_in.__init__(error, *arguments)
+        except Exception:
+            continue
+        error.__dict__.update({name: value for name, value in attributes.items() if is_data(kind, name)})
+        return error
+    return None
+
+
+def is_data(kind: type, name: str) -> bool:
+    """Whether the other process may set an attribute of an object of this class: it must not replace a method."""
+    inherited = getattr(kind, name, None)
+    return name.isidentifier() and not name.startswith("__") and not callable(inherited)
+
+
+def exception_class(names: list[str], known: Mapping[str, type]) -> type:
+    """A class that stands for an exception class of the other process, given its name and those of its bases."""
+    bases = (known.get(name) or getattr(builtins, name, None) for name in names[1:])
+    fit = (base for base in bases if isinstance(base, type) and issubclass(base, BaseException))
+    return type(names[0], (next(fit, Exception),), {"__getattr__": _remote_attribute, "__str__": _words})
+
+
+def _remote_attribute(error: BaseException, name: str) -> Any:
+    if name.startswith("__") or error.__dict__.get(ORIGINAL) is None:
+        raise AttributeError(name)
+    return getattr(error.__dict__[ORIGINAL], name)
+
+
+def _words(error: BaseException) -> str:
+    return str(error.__dict__.get(_WORDS, ", ".join(map(str, error.args))))

@@ -1,0 +1,117 @@
+"""Runs a suite of tests in the solution's own process and module, as if they were appended to it.
+
+Such tests can patch the solution's libraries, capture its output and use any of its objects. A pass needs a last
+report, with a word that is new for every run, that every test passed. So ending the process, skipping tests, or
+replacing unittest's assertions or the problem's helpers gains nothing.
+
+Limits. A solution can find that word and the expected values in its memory, and can return an object that claims to
+equal everything. `judging` has neither weakness.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import unittest
+
+from .candidate import exit_process
+from .judging import load_suite, read_payload
+from .names import SOLUTION_MODULE
+from .record import Record, solution_failure
+from .source import SOLUTION_FILE, UNPARSABLE, compile_solution, encode_prelude
+from .suite import FIXTURES, AssertionSuite
+from .tools import Tools
+
+TYPE_CHECKING = False  # importing typing takes longer than everything this module does
+if TYPE_CHECKING:
+    from typing import Any, NoReturn
+
+    from .suite import Suite
+
+_DIRECTORY = "work"  # tests may expect an empty working directory, or remove it
+_SKIPS = ("skip", "xfail", "expectedfailure")
+
+
+class LocalSolution:
+    """What `Record` asks about a solution, for one in this process; see `Tester`."""
+
+    def __init__(self) -> None:
+        self.gone: str | None = None
+        self.signal: int | None = None
+        self.missed: str | None = None
+        self.was_used = self.is_collecting = False
+
+    @staticmethod
+    def is_from_solution(error: BaseException) -> bool:
+        """Whether the solution raised an exception, or lacks a name."""
+        trace = error.__traceback__
+        while trace is not None:
+            if trace.tb_frame.f_code.co_filename == SOLUTION_FILE:
+                return True
+            trace = trace.tb_next
+        return isinstance(error, NameError)
+
+
+def main(words: list[str]) -> NoReturn:
+    """Judge the solution in the payload, and report as `judging` does."""
+    payload, attachment = read_payload(int(words[1]))
+    os.close(int(words[1]))
+    record = Record(LocalSolution(), int(words[2]), payload.pop("word"))
+    suite = load_suite(payload, attachment, record, SOLUTION_MODULE)
+    if suite is not None:
+        os.mkdir(_DIRECTORY)
+        os.chdir(_DIRECTORY)
+        os.environ["PWD"] = os.getcwd()
+        sys.modules[SOLUTION_MODULE] = suite.module
+        record.write({"importing": "what the problem's own code needs"})
+        if suite.execute_given_code(record, with_preamble=True):
+            record.write({"importing": None})
+            _run(suite, payload, record)
+    record.close()
+    exit_process()
+
+
+def _run(suite: Suite, payload: dict[str, Any], record: Record) -> None:
+    tools = Tools(suite.namespace, suite.names, suite.entry_point)
+    source = {key: payload[key] for key in ("code", "prompt", "form", "entry_point")}
+    try:
+        codes = compile_solution(prelude=encode_prelude([], payload["prompt"], payload["form"]), **source)
+    except UNPARSABLE as error:
+        record.write({"parsed": False})
+        record.fail_with("compile_error", f"{type(error).__name__}: {error}")
+        return
+    record.write({"parsed": True})
+    record.allows_skips = any(word in name.lower() for name in suite.names.used for word in _SKIPS)
+    methods = {name: value for name, value in vars(unittest.TestCase).items() if callable(value)}
+    try:
+        for code in codes:
+            exec(code, suite.namespace)
+    except BaseException as error:
+        record.fail_with(*solution_failure(error))
+        return
+    for name in FIXTURES:
+        suite.namespace.pop(name, None)
+    # Classes stay the solution's, because its objects have to be instances of them.
+    suite.namespace |= {
+        name: tool for name, tool in tools.own.items() if name in suite.names.used and not isinstance(tool, type)
+    }
+    _check_unchanged(methods, record)
+    if record.outcome is None:
+        _test(suite, record, is_used=suite.entry_point is not None or bool(suite.names.free))
+    _check_unchanged(methods, record)
+
+
+def _test(suite: Suite, record: Record, *, is_used: bool) -> None:
+    # Until its first test, the faults of a test file are its own. A suite of assertions has no such stage.
+    record.tester.was_used = is_used and isinstance(suite, AssertionSuite)
+    try:
+        suite.test(record)
+    except BaseException as error:
+        record.fail(error)
+    record.tester.was_used = is_used
+
+
+def _check_unchanged(methods: dict[str, Any], record: Record) -> None:
+    for name, method in methods.items():
+        if vars(unittest.TestCase).get(name) is not method:
+            record.fail_with("wrong_answer", f"the solution replaced unittest's {name}")

@@ -1,0 +1,52 @@
+"""What a solution may do with an object that the tests pass to it, and that stays in their process.
+
+Whoever reaches a frame, a module or a class of a library in that process can read the expected values and write the
+verdict. Public attributes lead there too (``gi_frame``, ``f_globals``), so they are open only for listed classes.
+"""
+
+from __future__ import annotations
+
+from types import BuiltinFunctionType, FunctionType, MethodType
+
+TYPE_CHECKING = False  # importing typing takes longer than everything this module does
+if TYPE_CHECKING:
+    from typing import Any
+
+TESTS_MODULE = "tests"  # the suite's module name, also in ``__module__`` of its classes
+_DESCRIPTIONS = frozenset({"__name__", "__qualname__", "__doc__"})
+_ON_ATTRIBUTES = frozenset({"get", "set", "delete"})
+# Libraries whose objects have only data and methods as public attributes.
+_OPEN_MODULES = frozenset({
+    "_csv", "_io", "_queue", "_random", "_thread", "array", "csv", "io", "ipaddress", "queue", "random", "re", "uuid",
+})  # fmt: skip
+_OPEN_CLASSES = frozenset({
+    "argparse.Namespace", "collections.ChainMap", "collections.UserDict", "collections.UserList", "datetime.tzinfo",
+    "enum.Enum", "tempfile._TemporaryFileWrapper", "tempfile.SpooledTemporaryFile", "threading.Event",
+    "types.SimpleNamespace", "xml.etree.ElementTree.Element",
+})  # fmt: skip
+_MOCK = "unittest.mock"
+
+
+def is_allowed(operation: str, target: Any, args: list[Any]) -> bool:
+    """Whether a solution may have one of `remote.OPERATIONS` performed on an object of the tests."""
+    if operation not in _ON_ATTRIBUTES:
+        return True
+    name, kind = args[0], type(target)
+    if type(name) is not str or name.startswith("_"):
+        return operation == "get" and type(name) is str and name in _DESCRIPTIONS
+    if kind.__module__ == _MOCK:  # only what the tests have put there, and none of its own methods
+        return not hasattr(kind, name) and not name.startswith(("assert", "method_calls"))
+    if operation != "get" and callable(getattr(kind, name, None)):  # the tests may call this method afterwards
+        return False
+    return kind.__module__ == TESTS_MODULE or any(map(_is_open, kind.__mro__))
+
+
+def is_only_called(value: Any) -> bool:
+    """Whether an object is a function or a plain iterator, for which a proxy is as good as the object."""
+    kind = type(value)
+    is_iterator = hasattr(kind, "__next__") and kind.__module__ in ("builtins", "itertools")
+    return is_iterator or kind in (FunctionType, BuiltinFunctionType, MethodType)
+
+
+def _is_open(kind: type) -> bool:
+    return kind.__module__ in _OPEN_MODULES or f"{kind.__module__}.{kind.__qualname__}" in _OPEN_CLASSES

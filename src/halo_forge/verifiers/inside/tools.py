@@ -1,0 +1,76 @@
+"""Decides which names of a problem's preamble and prompt belong to the tests, and not to the solution.
+
+The tester executes that code itself. So an answer that defines ``is_same_list`` or ``ListNode`` again changes them only
+in its own process. What the problem leaves to be written is taken from the solution.
+"""
+
+from __future__ import annotations
+
+import collections
+from types import FunctionType
+
+from .copies import can_be_copied
+from .source import referenced_names
+
+TYPE_CHECKING = False  # importing typing takes longer than everything this module does
+if TYPE_CHECKING:
+    from typing import Any
+
+    from .names import Names
+
+_MUTABLE = (list, dict, set, bytearray, collections.deque)
+
+
+class Tools:
+    """The definitions that the tests keep for themselves.
+
+    Attributes:
+        values: all of them by name, including what the problem's code has imported.
+        own: the functions and classes among them that this code defines.
+        needed: the names that the tests and these functions may look up.
+    """
+
+    def __init__(self, namespace: dict[str, Any], names: Names, entry_point: str | None) -> None:
+        """Take the definitions from the namespace in which the problem's code was executed."""
+        self._module = namespace["__name__"]
+        self._names = names
+        given = {name for name in namespace if not name.startswith("__")} - names.unfinished
+        if entry_point is None and names.free <= given:  # the tests can only be about what the solution replaces
+            given -= names.free
+        self.values = {name: namespace[name] for name in given}
+        self.own = {
+            name: value
+            for name, value in self.values.items()
+            if isinstance(value, (type, FunctionType)) and value.__module__ == self._module
+        }
+        self._uses = {
+            name: referenced_names(value.__code__) for name, value in self.own.items() if type(value) is FunctionType
+        }
+        self.needed = names.used.union(*self._uses.values())
+
+    def copied_classes(self) -> list[str]:
+        """The names of the classes whose objects are copied between the processes."""
+        return [
+            name for name, value in self.own.items()
+            if isinstance(value, type) and value.__name__ == name and can_be_copied(value)
+        ]  # fmt: skip
+
+    def exception_classes(self) -> dict[str, type]:
+        """The exception classes by name."""
+        classes = {name: value for name, value in self.own.items() if isinstance(value, type)}
+        return {name: kind for name, kind in classes.items() if issubclass(kind, BaseException)}
+
+    def with_state(self) -> dict[str, Any]:
+        """The objects that the tests change or observe, and the functions that work on them.
+
+        An example is ``guess(n)`` with a number that the tests pick. The solution has to use those of the tests.
+        """
+        state = {name for name, value in self.values.items() if self._is_mutable(value)} | self._names.assigned
+        while more := {name for name, uses in self._uses.items() if name not in state and uses & state}:
+            state |= more
+        if not state & self.values.keys() & self._names.used:
+            return {}
+        return {name: self.values[name] for name in state & self.values.keys()}
+
+    def _is_mutable(self, value: Any) -> bool:
+        return isinstance(value, _MUTABLE) or type(value).__module__ == self._module
