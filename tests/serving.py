@@ -36,6 +36,7 @@ class Act:
         content: an object is sent as JSON, bytes as they are.
         after_s: the server works so long on it …
         until: … and until this is set.
+        gap_s: the pause before each line of the content.
     """
 
     content: Body | bytes
@@ -44,6 +45,7 @@ class Act:
     after_s: float = 0.0
     until: threading.Event | None = None
     end: End = End.WELL
+    gap_s: float = 0.0
 
 
 @dataclass(frozen=True)
@@ -77,6 +79,17 @@ def error(status: int, message: str, code: str | None = None, **headers: str) ->
     return Act(told, status, {name.replace("_", "-"): value for name, value in headers.items()})
 
 
+def stream(*events: Body | str, gap_s: float = 0.0, end: End = End.WELL) -> Act:
+    """A stream of server-sent events. A text is sent as the line that it is."""
+    lines = (one if isinstance(one, str) else f"data: {json.dumps(one, ensure_ascii=False)}\n" for one in events)
+    return Act("\n".join(lines).encode(), headers={"content-type": "text/event-stream"}, gap_s=gap_s, end=end)
+
+
+def delta(finish: str | None = None, index: int = 0, **message: Any) -> Body:
+    """One event of a streamed chat completion."""
+    return {"choices": [{"index": index, "delta": message, "finish_reason": finish}]}
+
+
 def right(number: int, body: Body) -> Act:
     """Every request is answered."""
     return Act(answer(body))
@@ -92,12 +105,17 @@ class Server:
     def __init__(
         self, act: Callable[[int, Body], Act] = right, *, models: tuple[str, ...] = ("tiny",), owned_by: str = "me",
         key: str | None = None, slots: int = 1_000_000, context: int | None = None,
+        pages: dict[str, Body] | None = None, paths: tuple[str, ...] = ("/v1/chat/completions", "/v1/completions"),
+        any_name: bool = False,
     ) -> None:  # fmt: skip
         self.asked: list[Asked] = []
         self.most_at_once = 0
         self._at_once = 0
         self._act = act
         self._key = key
+        self._pages = pages or {}  # further answers to GET, by path
+        self._paths = paths
+        self._any_name = any_name
         more = {} if context is None else {"max_model_len": context}
         self._models = {"data": [{"id": name, "owned_by": owned_by, **more} for name in models]}
         self._open: set[asyncio.StreamWriter] = set()
@@ -172,19 +190,24 @@ class Server:
         ]
         if act.end is End.CUT:
             content = content[: len(content) // 2]
-        writer.write("\r\n".join(lines).encode() + content)
+        writer.write("\r\n".join(lines).encode())
+        for part in content.splitlines(keepends=True) if act.gap_s else [content]:
+            await asyncio.sleep(act.gap_s)
+            writer.write(part)
         await writer.drain()
         return act.end is End.WELL
 
     async def _answered(self, path: str, headers: dict[str, str], content: bytes) -> Act:
         if self._key is not None and headers.get("authorization") != f"Bearer {self._key}":
             return error(401, f"Incorrect API key: {headers.get('authorization')}", "invalid_api_key")
+        if path in self._pages:
+            return Act(self._pages[path])
         if path == "/v1/models":
             return Act(self._models)
-        if path not in ("/v1/chat/completions", "/v1/completions"):
+        if path not in self._paths:
             return error(404, f"no {path} here")
         body = json.loads(content)
-        if body["model"] not in {card["id"] for card in self._models["data"]}:
+        if not self._any_name and body["model"] not in {card["id"] for card in self._models["data"]}:
             return error(404, f"The model `{body['model']}` does not exist.", "model_not_found")
         number = len(self.asked)
         self.asked.append(Asked(path, headers, body))

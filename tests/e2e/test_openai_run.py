@@ -5,6 +5,7 @@ from __future__ import annotations
 import signal
 import threading
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,7 @@ import pytest
 import services
 from e2e.conftest import CommandLine
 from patience import LONG_S
-from serving import Act, Body, Server, answer, error, serving
+from serving import Act, Body, Server, answer, error, prompt_of, serving
 
 KEY = "sk-this-must-not-be-found-anywhere"
 PROBLEMS = [
@@ -155,6 +156,50 @@ def test_what_a_service_refuses_is_left_out_unless_it_was_typed(halo: CommandLin
             assert run["model"]["omitted_settings"] == ["top_p", "temperature"]
             assert run["sampling"]["top_p"] == 0.95
         assert len(server.asked) == 20
+
+
+def test_a_sample_without_an_answer_enters_no_rate_and_is_asked_for_again(halo: CommandLine) -> None:
+    def act(number: int, body: Body) -> Act:
+        if prompt_of(body) != "Print 1.":
+            return solves(number, body)
+        is_refused = body["seed"] % 5  # one of the five is really empty, and its verdict is not the others'
+        return error(400, "not this one") if is_refused else Act(answer(body, message={"content": ""}))
+
+    command = ("benchmark", "run", *SETTINGS, "--concurrency", "20", "--model")
+    with serving(
+        lambda number, body: replace(act(number, body), after_s=0.0 if "1" in prompt_of(body) else 1.0)
+    ) as server:
+        answered = halo(*command, server.url)
+        assert answered.status == 3
+        assert "the server refused the prompt: HTTP 400: not this one" in answered.err
+        result = halo.json("results/x.json")
+        assert (result["samples"]["total"], result["samples"]["passed"], result["unscored"]) == (16, 15, 4)
+        asked = len(server.asked)
+        server._act = solves
+        assert halo(*command, server.url, "--rejudge").status == 0
+        assert len(server.asked) == asked + 4
+    result = halo.json("results/x.json")
+    assert (result["samples"]["total"], result["samples"]["passed"], result["unscored"]) == (20, 19, 0)
+
+
+def test_another_model_is_named_at_once_and_beside_the_score(halo: CommandLine) -> None:
+    def act(number: int, body: Body) -> Act:
+        content = solves(
+            number, body if "Print" in prompt_of(body) else {"messages": [{"content": "Print 0."}]}
+        ).content
+        assert isinstance(content, dict)
+        return Act(content | {"model": "base-1b"})
+
+    fields = ("--request-field", 'provider={"only": ["a"]}', "--request-field", "service_tier=flex")
+    with serving(act, models=("base-1b",), owned_by="llamacpp", any_name=True) as server:
+        answered = halo("benchmark", "run", "--model", f"{server.url}#tuned-7b", *SETTINGS, *fields)
+    assert "answers with base-1b, not with tuned-7b" in answered.err
+    assert "ANOTHER MODEL answered 20 of 20 samples: base-1b, not tuned-7b" in " ".join(answered.out.split())
+    result = halo.json("results/x.json")
+    assert result["answered_by"] == {"base-1b": 20}
+    sent = {"provider": {"only": ["a"]}, "service_tier": "flex"}
+    assert result["run"]["sampling"]["request_fields"] == sent
+    assert sent.items() <= server.asked[-1].body.items()
 
 
 def test_ctrl_c_while_the_server_works(halo: CommandLine) -> None:

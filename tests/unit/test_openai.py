@@ -17,7 +17,16 @@ from halo_forge.models.base import GenerationRequest, SamplingSettings, sample_s
 from halo_forge.models.openai.address import parse_address
 from halo_forge.models.openai.http import RetryPolicy
 from halo_forge.models.openai.sampler import OpenAISampler
-from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SampleForm, SamplingOverrides
+from halo_forge.types import (
+    Anomaly,
+    FinishReason,
+    Language,
+    Problem,
+    PromptStyle,
+    Sample,
+    SampleForm,
+    SamplingOverrides,
+)
 from serving import Act, Body, End, Server, answer, error, prompt_of, right, serving
 
 PROBLEM = Problem("p", "Say it.", Language.PYTHON)
@@ -60,6 +69,7 @@ def test_what_is_asked_and_what_comes_back() -> None:
         assert asked.body == {
             "model": "tiny", "max_tokens": 64, "temperature": 0.6, "top_p": 0.9,
             "messages": [{"role": "user", "content": "Say it."}],
+            "stream": True, "stream_options": {"include_usage": True},
         }  # fmt: skip
         assert "authorization" not in asked.headers
 
@@ -84,7 +94,10 @@ def test_a_completion_has_its_stop_sequences() -> None:
         ("stop", "stop"),
         ("length", "length"),
         ("content_filter", "content_filter"),
-        ("eos", "unknown"),
+        ("eos", "stop"),
+        ("MAX_TOKENS", "length"),
+        ("content_filter: RECITATION", "content_filter"),
+        ("tool_calls", "unknown"),
         (None, "unknown"),
     ],
 )
@@ -291,7 +304,7 @@ def test_a_server_that_only_fails_is_given_up(fault: Act) -> None:
     assert len(server.asked) > 6  # it was tried
 
 
-def test_one_request_that_always_fails_ends_while_others_go_on() -> None:
+def test_one_request_that_always_fails_is_given_up_while_others_go_on() -> None:
     bad = Problem("bad", "Fail.", Language.PYTHON)
 
     def act(number: int, body: Body) -> Act:
@@ -301,9 +314,12 @@ def test_one_request_that_always_fails_ends_while_others_go_on() -> None:
     with (
         serving(act) as server,
         closing(OpenAISampler(parse_address(server.url, {}), SETTINGS, concurrency=4, retry=HASTY)) as sampler,
-        pytest.raises(EngineError, match=r"times in a row, while it answered .* problem 'bad': HTTP 500: boom"),
     ):
-        list(sampler.generate(requests, threading.Event()))
+        samples = sampler.generate(requests, threading.Event())
+        given_up = next(sample for sample in samples if sample.problem_id == "bad")
+        assert next(samples).error is None
+    assert given_up.finish_reason is FinishReason.ERROR
+    assert given_up.error == "the server failed each time it was asked: HTTP 500: boom"
     failed = sum(prompt_of(asked.body) == "Fail." for asked in server.asked)
     assert HASTY.max_attempts <= failed < 50
 
@@ -401,12 +417,14 @@ def test_a_base_model_is_found_out() -> None:
 # What does not fit
 
 
-def roomy(context: int, prompt_tokens: int) -> Callable[[int, Body], Act]:
+def roomy(
+    context: int, prompt_tokens: int, words: str = "This model's maximum context length is {} tokens"
+) -> Callable[[int, Body], Act]:
     """A server that refuses what can't fit, as vLLM does."""
 
     def act(number: int, body: Body) -> Act:
         if prompt_tokens + body["max_tokens"] > context:
-            return error(400, f"This model's maximum context length is {context} tokens")
+            return error(400, words.format(context))
         return Act(answer(body, "length") | {"usage": {"prompt_tokens": prompt_tokens, "completion_tokens": 7}})
 
     return act
@@ -425,9 +443,23 @@ def test_an_answer_gets_the_room_that_there_is() -> None:
     assert server.asked[-1].body["max_tokens"] == 40
 
 
+@pytest.mark.parametrize(
+    "words",
+    [
+        "This model's maximum context length is {} tokens",
+        "max_tokens=64 cannot be greater than max_model_len=max_total_tokens={}. Please request fewer output tokens.",
+    ],
+)
+def test_the_room_is_read_from_the_refusal(words: str) -> None:
+    with serving(roomy(50, 43, words)) as server:
+        (sample,) = drawn(server, 1)
+    assert server.asked[-1].body["max_tokens"] == 7
+    assert sample.anomalies == (Anomaly.CONTEXT_FULL,)
+
+
 def test_no_room_and_no_way_to_know_how_much() -> None:
     with (
-        serving(roomy(100, 60)) as server,
+        serving(roomy(100, 60, "prompt and max_tokens exceed the context window")) as server,
         pytest.raises(ModelError, match=r"problem 'p' leaves no room for an answer of 64 tokens"),
     ):
         drawn(server, 1)

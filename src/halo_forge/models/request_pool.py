@@ -15,7 +15,7 @@ import queue
 import threading
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable, Iterator
 from concurrent.futures import Future
 from typing import Any, Protocol, TypeVar
 
@@ -41,7 +41,7 @@ class RequestPool(ABC):
         self._done: queue.SimpleQueue[Sample | BaseException | None] = queue.SimpleQueue()  # `None` wakes the consumer
         self._running = 0
 
-    def samples(self) -> Iterator[Sample]:
+    def samples(self) -> Generator[Sample, None, None]:
         """Yield each sample as soon as it is finished. Errors of the engine and of `requests` are raised here."""
         try:
             while not self._stopped():

@@ -33,6 +33,7 @@ class HarnessProtocol:
         task: what a chat model is asked.
         answer_start: the beginning of a chat model's answer, which the model continues; empty for none.
         chat_stop: stop sequences for a chat model's answer.
+        stops_hosted_models: whether `chat_stop` also applies to the models of services.
         completion: the text that a base model continues.
         completion_stop: stop sequences for a base model.
         words_stop: the same, if the prompt is not the beginning of the program.
@@ -53,6 +54,7 @@ class HarnessProtocol:
     task: str | Callable[[Problem], str] = "{prompt}"
     answer_start: str = ""
     chat_stop: tuple[str, ...] = ()
+    stops_hosted_models: bool = True
     completion: str = "{prompt}"
     completion_stop: tuple[str, ...] = ()
     words_stop: tuple[str, ...] = ()

@@ -55,6 +55,7 @@ PROTOCOL = HarnessProtocol(
     ),
     task=_task,
     chat_stop=("###",),
+    stops_hosted_models=False,  # only the harness's runner for local weights passes the stop sequence on
     covers=lambda problem: "question_content" in problem.texts,
     covered="LiveCodeBench's own files",
 )

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shlex
 from collections.abc import Callable, Iterable, Mapping
 from importlib.util import find_spec
@@ -30,6 +31,13 @@ from halo_forge.tracking.base import TRACKERS
 
 SCRIPTED = "scripted:"
 _MAX_SHARDS = 100_000
+_WORD = re.compile(r"[A-Za-z][\w./:-]*")
+_OWN_REQUEST_FIELDS = {
+    **{name: f"--{name.replace('_', '-')}" for name in ("model", "temperature", "top_p", "seed")},
+    **dict.fromkeys(("max_tokens", "max_completion_tokens", "max_output_tokens"), "--max-tokens"),
+    **dict.fromkeys(("messages", "prompt", "input"), "--prompts and --system-prompt"),
+    "n": "--samples",
+}
 
 
 def option(name: str) -> str:
@@ -161,6 +169,29 @@ def parse_engine_options(value: object) -> dict[str, str]:
             raise UserError(f"--engine-option {key} is given twice; give it once")
         options[key] = setting
     return options
+
+
+def parse_request_fields(value: object) -> dict[str, Any]:
+    """Fields for a server's requests, given as a mapping or as texts ``KEY=JSON``. A plain word needs no quotes."""
+    fields: dict[str, Any] = {}
+    for text in several(value) if isinstance(value, Iterable) else (value,):
+        key, equals, setting = str(text).partition("=")
+        if not (key and (equals or isinstance(value, Mapping))):
+            raise UserError(f"--request-field {quote(str(text))}: give KEY=JSON, such as service_tier=flex")
+        if key in fields:
+            raise UserError(f"--request-field {key} is given twice; give it once")
+        if key in _OWN_REQUEST_FIELDS:  # the result would record another value than the server got
+            raise UserError(f"--request-field {key}: halo-forge sets that field; use {_OWN_REQUEST_FIELDS[key]}")
+        try:
+            if isinstance(value, Mapping):
+                setting = json.dumps(value[text])
+            is_word = _WORD.fullmatch(setting) and setting.lower() not in ("true", "false", "null", "none")
+            fields[key] = setting if is_word or setting == "none" else json.loads(setting)
+            json.dumps(fields[key], allow_nan=False, ensure_ascii=False).encode()
+        except (ValueError, TypeError, RecursionError):
+            example = """'provider={"only": ["deepinfra"], "allow_fallbacks": false}'"""
+            raise UserError(f"--request-field {key}: its value is no JSON; write for example {example}") from None
+    return fields
 
 
 def _as_json(value: object) -> str:

@@ -21,6 +21,8 @@ from halo_forge.types import JSONObject, Limits, Problem
 
 FORMAT = 2  # runs without a format number have one hash for all problems, and the planned number of samples
 _VERSION = re.compile(r"(\S+ )?v?\d\S*")
+# Runs with Ollama's models from other registries were stored as those of an unknown server.
+_MAY_BE_OLLAMA = ("server: Ollama", "server: unknown")
 _THEN = ", then "
 OMITTED = "omitted_settings"
 GROWING = ("engine_version", OMITTED)  # what a run's sessions add to the description of its model
@@ -76,7 +78,7 @@ def generation_settings(settings: JSONObject) -> JSONObject:
         keys = ("engine", "sha256", "config_sha256") if model.get("sha256") else ("engine", "name")
         # What must not change within a run: ``cpu float32`` for ``4.57, torch 2.8, cpu float32``.
         parts = str(model.get("engine_version")).split(_THEN)[0].split(", ")
-        runs_as = [part for part in parts if not _VERSION.fullmatch(part)]
+        runs_as = [part for part in parts if not _VERSION.fullmatch(part) and part not in _MAY_BE_OLLAMA]
         model = {**{key: model.get(key) for key in keys}, "runs as": runs_as}
     sampling = dict(as_object(settings.get("sampling")))
     if isinstance(shots := sampling.get("few_shot"), dict):

@@ -34,6 +34,7 @@ from halo_forge.runs.fields import (
     parse_engine_options,
     parse_flags,
     parse_metrics,
+    parse_request_fields,
     parsed_by,
     several,
 )
@@ -135,6 +136,7 @@ class RunSettings(ScoreSettings):
     only: PathName | None = None
     engine: str = "auto"
     engine_option: Annotated[Mapping[str, str], parsed_by(parse_engine_options)] = {}
+    request_field: Annotated[Mapping[str, Any], parsed_by(parse_request_fields)] = {}
     concurrency: Annotated[int | None, between(1, 1024)] = None
     model_name: str | None = None
     rejudge: bool = False
@@ -176,6 +178,8 @@ class RunSettings(ScoreSettings):
     def _given_sampling(self) -> dict[str, Any]:
         names = {field.name for field in fields(SamplingSettings)}.difference(_NOT_PLAIN)
         given = {name: value for name, value in self.given().items() if name in names}
+        if self.request_field:
+            given["request_fields"] = self.request_field
         return given | ({"temperature": 0.0} if self.greedy else {})
 
     def sampling_settings(self) -> SamplingSettings:

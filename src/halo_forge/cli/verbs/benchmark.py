@@ -103,6 +103,10 @@ class RunOptions:
         int | None, typer.Option(help="Samples under way at a server.", show_default="what suits it")
     ] = None
     engine_option: options.EngineOption = None
+    request_field: Annotated[
+        list[str] | None,
+        typer.Option(metavar="KEY=JSON", help="A further field for each request to a server; repeatable."),
+    ] = None
     limit: options.Limit = None
     since: options.Since = None
     until: options.Until = None

@@ -1,95 +1,100 @@
-"""HTTP requests to a server, with retries.
+"""HTTP requests to a server, with retries. A reply may be one JSON object or a stream of them.
 
-Errors that may be temporary are retried: no connection, a reset, a timeout, HTTP 429 and 5xx, and a malformed answer.
-The pauses between attempts grow and are randomised, so that a server that comes back is not flooded. A request is given
-up when the server has answered no request for a long time, or when one request keeps failing while others succeed.
-Errors that the user has to fix are never retried.
+Errors that may be temporary are retried: no connection, a reset, a timeout, HTTP 429 and 5xx, and a broken answer. The
+pauses between attempts grow and are randomised, so that a server that comes back is not flooded. The server is given up
+when it has answered no request for a long time. One request is given up when it keeps failing although the server is
+up. Errors that the user has to fix are never retried.
 
-Limits: answers are not streamed, so a busy server and one that hangs look the same until the timeout.
+Only silence times out. A request whose answer has not begun may be in the server's queue, so it waits as long as any
+other request gets tokens.
 """
 
 from __future__ import annotations
 
 import asyncio
-import email.utils
 import functools
+import json
 import logging
 import math
 import random
-import re
 import ssl
 import time
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Protocol, TypeVar
 
 import httpx
 
 from halo_forge.errors import EngineError
 from halo_forge.models.openai.address import Address
+from halo_forge.models.openai.failures import (
+    AnswerFailed,
+    NoAnswer,
+    RequestRejected,
+    TransientError,
+    failure,
+    reported_error,
+    without_key,
+)
 from halo_forge.types import JSONObject
 
 T = TypeVar("T")
+T_co = TypeVar("T_co", covariant=True)
 
 _log = logging.getLogger(__name__)
 
 _CONNECT_S = 10.0
-_SHOWN = 300  # characters of a server's message
-_TAGS = re.compile(r"<(style|script)\b.*?</\1>|<[^>]*>", re.DOTALL | re.IGNORECASE)  # of a page in HTML
-_RETRIED = frozenset({408, 409, 425, 429})  # HTTP statuses that are retried, besides 5xx
 _FAILURES_BEFORE_WARNING = 3  # failures of one request before a warning is logged
-_NOT_IMPLEMENTED = 501  # "Not Implemented", which a retry does not change
-_TOO_MANY_REQUESTS = 429
 _ANTHROPIC_VERSION = "2023-06-01"
-_NO_QUOTA = "insufficient_quota"  # an HTTP 429 that waiting does not resolve
+_STREAMS = ("text/event-stream", "application/x-ndjson")  # OpenAI's and Ollama's
 
 
 @dataclass(frozen=True, slots=True)
 class RetryPolicy:
-    """When to retry and when to give up. All values but `max_attempts` are in seconds."""
+    """When to retry and when to give up."""
 
-    timeout_s: float  # timeout of one attempt
-    max_outage_s: float = 300.0  # a failing request is given up when the server has answered no request for this long
+    timeout_s: float  # of silence, in one attempt
+    max_outage_s: float = 300.0  # the server is given up when it has answered no request for this long
     # a request is given up after this many failures while others were answered. HTTP 429 does not count
     max_attempts: int = 10
     first_delay_s: float = 0.5  # pause after the first failure; doubled with each failure, up to `max_delay_s`
     max_delay_s: float = 10.0
+    max_failed_answers: int = 5  # a request is given up after this many answers that broke off or were refused
+
+    def delay_s(self, failures: int) -> float:
+        """The pause after so many failures."""
+        return min(self.max_delay_s, self.first_delay_s * 2.0 ** min(failures - 1, 30)) * random.uniform(0.5, 1.0)
 
 
-class RequestRejected(Exception):
-    """The server rejected the request, so a retry is of no use.
+class Reader(Protocol[T_co]):
+    """Reads one reply. Both methods raise `TransientError` if it is broken."""
 
-    Attributes:
-        status: the HTTP status.
-        code: the server's error code, or its error type; may be empty.
-        param: the field of the request that is at fault, if the server names it.
-        prompt_tokens: length of a prompt that is too long, if the server reports it.
-    """
+    def feed(self, event: JSONObject) -> None:
+        """Take the next object of a stream, or the whole reply."""
 
-    def __init__(
-        self, status: int, message: str, code: str, param: object = None, prompt_tokens: int | None = None
-    ) -> None:  # fmt: skip
-        super().__init__(message)
-        self.status = status
-        self.message = message
-        self.code = code
-        self.param = param
-        self.prompt_tokens = prompt_tokens
+    def finish(self, *, streamed: bool) -> T_co:
+        """What the reply says."""
 
 
-class TransientError(Exception):
-    """An error that may be temporary.
+class _Whole:
+    """Reads a reply that is one object."""
 
-    Attributes:
-        busy: whether the server is working but overloaded.
-        retry_after_s: how long the server asks to wait before the next attempt.
-    """
+    def __init__(self) -> None:
+        self._content: JSONObject = {}
 
-    def __init__(self, message: str, *, busy: bool = False, retry_after_s: float = 0.0) -> None:
-        super().__init__(message)
-        self.busy = busy
-        self.retry_after_s = retry_after_s
+    def feed(self, event: JSONObject) -> None:
+        self._content = event
+
+    def finish(self, *, streamed: bool) -> JSONObject:
+        return self._content
+
+
+@dataclass(slots=True)
+class _Attempt:
+    """When an attempt started or last got an event, and whether it has got any."""
+
+    active_at: float
+    begun: bool = False
 
 
 class ServerClient:
@@ -97,8 +102,10 @@ class ServerClient:
 
     def __init__(self, address: Address, key: str | None, retry: RetryPolicy) -> None:
         self.base = address.base
-        self._last_answer = time.monotonic()
-        self._retry = retry
+        self.root = address.base.removesuffix("/v1")  # where servers have interfaces of their own
+        self.retry = retry
+        self._last_answer = self._last_event = time.monotonic()
+        self._streams = 0  # answers that are arriving
         self._key = key
         self._warned_at = -math.inf
         self._is_local = address.is_local
@@ -108,43 +115,47 @@ class ServerClient:
         self._idle: list[httpx.AsyncClient] = []
 
     async def request(
-        self, path: str, body: JSONObject | None, parse: Callable[[JSONObject], T], about: str,
-        *, as_anthropic: bool = False,
-    ) -> T:  # fmt: skip
-        """Send a request, with retries, and return the parsed answer.
+        self,
+        url: str,
+        body: JSONObject | None,
+        about: str,
+        reader: Callable[[], Reader[T]],
+        *,
+        as_anthropic: bool = False,
+    ) -> T:
+        """Send a request, with retries, and return what a new `reader` makes of the reply.
 
         Args:
             body: sent by POST; ``None`` sends a GET request.
-            parse: raises `TransientError` if the answer is malformed.
             about: describes the request in error messages.
             as_anthropic: send the key as Anthropic's own interface expects it, which its list of models belongs to.
 
         Raises:
             RequestRejected: the server rejected the request.
-            EngineError: the request was given up after retries.
+            NoAnswer: this request was given up.
+            EngineError: the server was given up.
         """
-        headers = {} if self._key is None else {"Authorization": f"Bearer {self._key}"}
-        if as_anthropic:
-            headers = {"anthropic-version": _ANTHROPIC_VERSION, "x-api-key": self._key or ""}
-        retry = self._retry
+        retry = self.retry
         last_attempt = time.monotonic()
         first_failure: float | None = None
-        failures = 0
+        failures = failed_answers = 0
         failures_alone = 0  # while other requests were answered
         while True:
             try:
-                answer = parse(await self._send(path, body, headers))
+                answer = await self._send(url, body, self._headers(as_anthropic=as_anthropic), reader())
             except TransientError as error:
                 now = time.monotonic()
                 first_failure = now if first_failure is None else first_failure
                 failures += 1
+                failed_answers += isinstance(error, AnswerFailed)
                 failures_alone += self._last_answer > last_attempt and not error.busy
                 last_attempt = now
-                outage_s = now - max(first_failure, self._last_answer)
+                if failures_alone >= retry.max_attempts or failed_answers >= retry.max_failed_answers:
+                    raise NoAnswer(f"the server failed each time it was asked: {error}") from error
+                is_up = self._streams or isinstance(error, AnswerFailed)
+                outage_s = 0.0 if is_up else now - max(first_failure, self._last_answer)
                 how = None
-                if failures_alone >= retry.max_attempts:
-                    how = f"{failures} times in a row, while it answered other requests"
-                elif outage_s >= retry.max_outage_s:
+                if outage_s >= retry.max_outage_s:
                     how = f"for {outage_s:.0f} s"
                 elif error.retry_after_s > retry.max_outage_s:
                     how = f"and asks to be left alone for {error.retry_after_s:.0f} s"
@@ -153,49 +164,87 @@ class ServerClient:
                 if failures == _FAILURES_BEFORE_WARNING and self._warned_at <= self._last_answer:
                     self._warned_at = time.monotonic()  # no further warning until the server answers again
                     _log.warning("the server at %s fails (%s); trying again", self.base, error)
-                delay_s = min(retry.max_delay_s, retry.first_delay_s * 2.0 ** min(failures - 1, 30))
-                await asyncio.sleep(error.retry_after_s + delay_s * random.uniform(0.5, 1.0))
+                await asyncio.sleep(error.retry_after_s + retry.delay_s(failures))
             else:
-                self._last_answer = time.monotonic()
+                self._last_answer = self._last_event = time.monotonic()
                 return answer
+
+    async def get(self, url: str, about: str, *, as_anthropic: bool = False) -> JSONObject:
+        """Like `request`, for the object at an address."""
+        return await self.request(url, None, about, _Whole, as_anthropic=as_anthropic)
+
+    async def look_up(self, url: str) -> JSONObject:
+        """The object at an address that the server may not have; empty if one attempt does not get it."""
+        try:
+            return await self._send(url, None, self._headers(), _Whole())
+        except (RequestRejected, TransientError):
+            return {}
 
     async def close(self) -> None:
         while self._idle:
             await self._idle.pop().aclose()
 
-    async def _send(self, path: str, body: JSONObject | None, headers: dict[str, str]) -> JSONObject:
+    def _headers(self, *, as_anthropic: bool = False) -> dict[str, str]:
+        if as_anthropic:
+            return {"anthropic-version": _ANTHROPIC_VERSION, "x-api-key": self._key or ""}
+        return {} if self._key is None else {"Authorization": f"Bearer {self._key}"}
+
+    async def _send(self, url: str, body: JSONObject | None, headers: dict[str, str], reader: Reader[T]) -> T:
+        """One attempt."""
         client = self._idle.pop() if self._idle else self._new_client()
-        method = "GET" if body is None else "POST"
+        attempt = _Attempt(time.monotonic())
         try:
-            async with asyncio.timeout(self._retry.timeout_s):
-                response = await client.request(method, f"{self.base}{path}", json=body, headers=headers)
-        except TimeoutError as error:
-            raise TransientError(f"no answer within {self._retry.timeout_s:.0f} s") from error
-        except httpx.RequestError as error:
-            text = str(error) or type(error).__name__  # some errors of httpx have no text
-            raise TransientError(self._without_key(text)) from error
+            async with asyncio.timeout(None) as timeout:
+                watch = asyncio.create_task(self._end_after_silence(attempt, timeout))
+                try:
+                    method = "GET" if body is None else "POST"
+                    async with client.stream(method, url, json=body, headers=headers) as response:
+                        return await self._read(response, reader, attempt)
+                finally:
+                    watch.cancel()
+        except (TimeoutError, httpx.RequestError) as error:
+            text = without_key(str(error) or type(error).__name__, self._key)  # some errors of httpx have no text
+            if isinstance(error, TimeoutError):
+                text = f"nothing arrived for {self.retry.timeout_s:.0f} s"
+            raise (AnswerFailed if attempt.begun else TransientError)(text) from error
         finally:
+            self._streams -= attempt.begun
             self._idle.append(client)
-        content = _json_object(response)
-        if response.is_success and content is None:
-            raise TransientError("the answer is no JSON object")
-        details = {} if content is None else content.get("error")
-        if response.is_success and content is not None and not details:
-            return content
-        details = details if isinstance(details, dict) else {}
-        message = self._message(response, content)
-        # llama.cpp repeats the HTTP status in "code", and names the error in "type"
-        code = next((details[key] for key in ("code", "type") if isinstance(details.get(key), str)), "")
-        status = response.status_code
-        if response.is_success:  # OpenRouter reports the error of a provider this way, with the HTTP status as its code
-            status = details["code"] if type(details.get("code")) is int else httpx.codes.BAD_GATEWAY
-        if (status in _RETRIED or status >= 500) and status != _NOT_IMPLEMENTED and code != _NO_QUOTA:
-            retry_after_s = _retry_after(response.headers.get("retry-after", ""))
-            raise TransientError(message, busy=status == _TOO_MANY_REQUESTS, retry_after_s=retry_after_s)
-        prompt_tokens = details.get("n_prompt_tokens")  # llama.cpp
-        raise RequestRejected(
-            status, message, code, details.get("param"), prompt_tokens if isinstance(prompt_tokens, int) else None
-        )
+
+    async def _end_after_silence(self, attempt: _Attempt, timeout: asyncio.Timeout) -> None:
+        while True:
+            active_at = attempt.active_at if attempt.begun else max(attempt.active_at, self._last_event)
+            left_s = active_at + self.retry.timeout_s - time.monotonic()
+            if left_s <= 0:
+                timeout.reschedule(0)
+                return
+            await asyncio.sleep(left_s)
+
+    async def _read(self, response: httpx.Response, reader: Reader[T], attempt: _Attempt) -> T:
+        streamed = response.is_success and response.headers.get("content-type", "").startswith(_STREAMS)
+        if not streamed:
+            raw = await response.aread()
+            if not response.is_success:
+                raise failure(response, _json_object(raw), self._key)
+            streamed = raw.lstrip().startswith((b"data:", b"event:"))  # a proxy has changed the type
+            if not streamed:
+                self._feed(response, reader, raw)
+                return reader.finish(streamed=False)
+        async for raw in _events(response):
+            self._streams += not attempt.begun
+            attempt.begun = True
+            attempt.active_at = self._last_event = time.monotonic()
+            self._feed(response, reader, raw, broken=AnswerFailed)
+        return reader.finish(streamed=True)
+
+    def _feed(
+        self, response: httpx.Response, reader: Reader[T], raw: bytes, broken: type[TransientError] = TransientError
+    ) -> None:
+        if (event := _json_object(raw)) is None:
+            raise broken("the answer is no JSON object")
+        if (error := reported_error(event)) is not None:
+            raise failure(response, error, self._key)
+        reader.feed(event)
 
     def _new_client(self) -> httpx.AsyncClient:
         return httpx.AsyncClient(
@@ -204,44 +253,37 @@ class ServerClient:
             trust_env=not self._is_local,  # proxies are not meant for servers on this machine
         )
 
-    def _message(self, response: httpx.Response, content: JSONObject | None) -> str:
-        """The server's message in one line, without the API key."""
-        error: Any = content
-        said = []
-        while isinstance(error, dict):  # the message may lie in an object in an object
-            metadata = error.get("metadata")
-            said += [metadata["raw"]] if isinstance(metadata, dict) and "raw" in metadata else []  # OpenRouter
-            error = next((error[key] for key in ("error", "message", "detail") if error.get(key)), None)
-        text = " ".join(map(str, [error, *said])) if error is not None else _TAGS.sub(" ", response.text)
-        if response.is_redirect:
-            text = f"it has moved to {response.headers.get('location', 'nowhere')}"
-        line = " ".join("".join(c if c.isprintable() else " " for c in text).split())
-        return self._without_key(f"HTTP {response.status_code}: {line or response.reason_phrase}")[:_SHOWN]
-
-    def _without_key(self, text: str) -> str:
-        return text if self._key is None else text.replace(self._key, "[key]")
-
 
 @functools.cache  # slow to create
 def _tls_context(*, trust_env: bool) -> ssl.SSLContext:
     return httpx.create_ssl_context(trust_env=trust_env)
 
 
-def _json_object(response: httpx.Response) -> JSONObject | None:
+async def _events(response: httpx.Response) -> AsyncIterator[bytes]:
+    """The JSON texts of a stream, which has one on a line. Comments that only keep a connection open are left out."""
+    rest = b""
+    async for chunk in response.aiter_bytes():  # `aiter_lines` also splits at U+2028, which answers may contain
+        *lines, rest = (rest + chunk).split(b"\n")
+        for line in lines:
+            if (event := _event(line)) is not None:
+                yield event
+    if (event := _event(rest)) is not None:
+        yield event
+
+
+def _event(line: bytes) -> bytes | None:
+    if line.startswith(b"error:"):  # older llama-server
+        return b'{"error":%s}' % line.removeprefix(b"error:")
+    data = line.removeprefix(b"data:").lstrip()
+    return data if data.startswith((b"{", b"[{")) else None
+
+
+def _json_object(raw: bytes) -> JSONObject | None:
     try:
-        content = response.json()
+        content = json.loads(raw)
     except (ValueError, RecursionError):
         return None
     if isinstance(content, list):  # Together's list of models and Gemini's errors have no object around them
         first = content[0] if content else None
         content = first if isinstance(first, dict) and "error" in first else {"data": content}
     return content if isinstance(content, dict) else None
-
-
-def _retry_after(header: str) -> float:
-    """Seconds to wait, from a number or a date (RFC 9110, 10.2.3); 0 if the header is neither."""
-    with suppress(ValueError):
-        return max(0.0, float(header.strip() or 0))
-    with suppress(ValueError, OverflowError):
-        return max(0.0, email.utils.parsedate_to_datetime(header).timestamp() - time.time())
-    return 0.0

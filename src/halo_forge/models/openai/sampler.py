@@ -4,8 +4,8 @@ Each sample is a separate request with its own seed, so that a finished sample i
 vLLM returns several samples of a prompt for one request: its choice i gets the seed plus i, as in `sample_seed`, and it
 reports the token ids of each choice.
 
-If a server rejects a sampling setting, later requests use its other name or leave it out, and `omitted_settings` names
-it. Only a setting that the user chose is insisted on. Retries are in `halo_forge.models.openai.http`.
+`asking` gets the samples of one request, `request_format` and `reply` write and read it, and `http` retries it. This
+module decides whether failures concern single samples or the whole run.
 
 Limits: no server guarantees that a sample is independent of the other requests that it processes, so
 `ModelInfo.deterministic` is false. ``Sample.seed`` is ``None`` if the server accepts no seed. Servers other than
@@ -16,31 +16,37 @@ model, so every model is treated as one unless the server reports that it has no
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from itertools import chain
 from pathlib import PurePath
+from typing import TypeVar
 
 import httpx
 
-from halo_forge.errors import ModelError
-from halo_forge.models.base import GenerationRequest, ModelInfo, SamplingSettings, sample_seed, split_requests
-from halo_forge.models.openai import protocol, servers
+from halo_forge.errors import EngineError
+from halo_forge.models.base import GenerationRequest, ModelInfo, SamplingSettings, split_requests
+from halo_forge.models.openai import servers
 from halo_forge.models.openai.address import Address
-from halo_forge.models.openai.http import RequestRejected, RetryPolicy, ServerClient
-from halo_forge.models.openai.protocol import Choice, RequestFormat
-from halo_forge.models.openai.servers import ServedModel
-from halo_forge.models.prompting import THINK_START, answer_start, sample_form, stop_sequences, style_of
+from halo_forge.models.openai.asking import Asker
+from halo_forge.models.openai.http import RetryPolicy, ServerClient
+from halo_forge.models.openai.request_format import RequestFormat
+from halo_forge.models.prompting import style_of
 from halo_forge.models.request_pool import AsyncRequestPool, EventLoopThread
-from halo_forge.types import FinishReason, Problem, PromptStyle, Sample
+from halo_forge.types import Problem, PromptStyle, Sample
 
-_GROUP = 4  # samples in one request, if the server reports the token ids of each
+T = TypeVar("T")
+
 _GREEDY = 1e-5  # below this temperature vLLM decodes greedily, and then refuses several samples in one request
-_ANSWER_S = 300.0  # timeout of a request: so long in the server's queue …
-_TOKEN_S = 0.2  # … plus so long for each token
+_ANSWER_S = 300.0  # a request times out after so much silence …
+_TOKEN_S = 0.2  # … plus so much for each token, since a server may not stream them
 _OUTAGE_WITH_OTHERS_S = 30.0
 _OPENING_S, _OPENING_ATTEMPTS = 2.0, 3
+# The server is at fault, not a few prompts, if so many problems in a row get no answer. Failures arrive sooner than
+# answers, so there also have to be some rounds of concurrent requests.
+_FAILED_PROBLEMS, _FAILED_ROUNDS = 10, 3
 
 
 class OpenAISampler:
@@ -58,36 +64,35 @@ class OpenAISampler:
             has_others: other servers can answer instead, so this one is given up sooner.
         """
         style = style_of(settings, PromptStyle.CHAT)
-        self._chosen = {} if chosen is None else chosen
-        self._loop = EventLoopThread()
         answer = settings.max_total_tokens if longest_answer is None else longest_answer
         if retry is None:
             retry = RetryPolicy(_ANSWER_S + _TOKEN_S * answer)
             retry = replace(retry, max_outage_s=_OUTAGE_WITH_OTHERS_S) if has_others else retry
-        try:
-            self._model = self._loop.start(_find(address, key, style)).result()
-            self._settings = servers.accepted_settings(settings, style, self._model)
-            self._client = ServerClient(address, key, retry)
-        except BaseException:
-            self._loop.close()
-            raise
-        kind = self._model.kind
-        self._concurrency = kind.concurrency if concurrency is None else concurrency
-        self._format = RequestFormat(style, kind.fields(settings.think_budget), continuing=kind.continuing or {})
-        model = self._model.name
+        model = _briefly(address, key, lambda client: servers.find_served_model(client, address, style))
+        self._settings = servers.accepted_settings(settings, style, model)
+        form = RequestFormat.of(model, style)
+        form.chosen(self._settings)  # refuses what the server is known to ignore
+        self._has_others = has_others
+        self._concurrency = model.kind.concurrency if concurrency is None else concurrency
+        self._client = ServerClient(address, key, retry)
+        self._asker = Asker(self._client, form, self._settings, chosen or {}, self._concurrency)
         self.info = ModelInfo(
-            name=PurePath(model).stem if model.endswith(".gguf") else model,  # llama-server names a model by its path
-            source=f"{address.base}#{model}",
+            # llama-server names a model by its path
+            name=PurePath(model.name).stem if model.name.endswith(".gguf") else model.name,
+            source=f"{address.base}#{model.name}",
             engine="openai",
-            engine_version=f"httpx {httpx.__version__}, server: {kind.name}",
+            engine_version=f"httpx {httpx.__version__}, server: {model.kind.name}",
             deterministic=False,
         )
+        self._loop = EventLoopThread()
 
     def generate(self, requests: Iterable[GenerationRequest], cancel: threading.Event) -> Iterator[Sample]:
         groups = chain.from_iterable(
             split_requests([request], partial(self._group_size, request.problem)) for request in requests
         )
-        yield from AsyncRequestPool(self._loop, groups, self._answer, self._concurrency, cancel).samples()
+        pool = AsyncRequestPool(self._loop, groups, self._asker.answer, self._concurrency, cancel)
+        with closing(pool.samples()) as samples:
+            yield from self._unless_all_fail(self._once_thinking_works(samples, cancel), cancel)
 
     def close(self) -> None:
         if not self._loop.loop.is_closed():
@@ -96,87 +101,69 @@ class OpenAISampler:
     @property
     def omitted_settings(self) -> tuple[str, ...]:
         """The sampling settings that the server refused, so that its own defaults apply."""
-        return self._format.omitted
+        return self._asker.format.omitted
 
     def _group_size(self, problem: Problem) -> int:
-        is_greedy = self._settings.of(problem).temperature < _GREEDY
-        return 1 if is_greedy else min(self._format.group, self._concurrency)
+        settings = self._settings.of(problem)
+        may_be_greedy = settings.temperature < _GREEDY or "temperature" in (settings.left_to_server or ())
+        return 1 if may_be_greedy else min(self._asker.format.group, self._concurrency)
 
-    async def _answer(self, request: GenerationRequest) -> list[Sample]:
-        """All samples of one request."""
-        while True:
-            form = self._format
-            try:
-                choices = await self._send(request, form, self._settings.of(request.problem).max_total_tokens)
-            except RequestRejected as rejected:
-                if self._format is not form:
-                    continue  # a concurrent request has adapted the format already
-                if (adapted := protocol.without_rejected(form, rejected, self._settings, self._chosen)) is not None:
-                    self._format = adapted
-                    continue
-                choices = await self._after_rejection(request, form, rejected)
+    def _once_thinking_works(self, samples: Iterable[Sample], cancel: threading.Event) -> Iterator[Sample]:
+        """The samples, held back while the server may be ignoring the thinking switch, so that none is stored."""
+        held: list[Sample] = []
+        for sample in samples:
+            held.append(sample)
+            if self._asker.checks.doubt is None:
+                yield from held
+                held = []
+        if held and not cancel.is_set() and (doubt := self._asker.checks.doubt) is not None:
+            raise doubt
+
+    def _unless_all_fail(self, samples: Iterable[Sample], cancel: threading.Event) -> Iterator[Sample]:
+        """The samples. Those without an answer are held back until the server answers another prompt."""
+        failed: list[Sample] = []
+        problems: set[str] = set()
+        for sample in samples:
+            if sample.error is None:
+                yield from (*failed, sample)
+                failed, problems = [], set()
+            elif sample.problem_id in self._asker.moderated:
+                yield sample
             else:
-                # Token ids give the length of each sample, so later requests may ask for several.
-                has_lengths = self._model.kind.gives_ids and choices[0].token_ids is not None
-                if has_lengths and form.group == 1 and self._format is form and "seed" in form.names:
-                    self._format = replace(form, group=_GROUP)
-            return [self._sample(request, offset, choice, form) for offset, choice in enumerate(choices)]
+                failed.append(sample)
+                problems.add(sample.problem_id)
+                if len(problems) >= _FAILED_PROBLEMS and len(failed) >= _FAILED_ROUNDS * self._concurrency:
+                    raise self._gave_up(failed)
+        if cancel.is_set():
+            return
+        if failed and not self._asker.has_answered and (self._asker.refusal is not None or self._has_others):
+            raise self._gave_up(failed)
+        yield from failed
 
-    async def _send(self, request: GenerationRequest, form: RequestFormat, max_tokens: int) -> list[Choice]:
-        stops = stop_sequences(request.problem, self._settings, form.style)
-        body = protocol.request_body(request, self._model.name, self._settings, form, max_tokens)
-        start = answer_start(request.problem, self._settings) if form.style is PromptStyle.CHAT else ""
-        parse = partial(protocol.parse_choices, count=request.count, stops=stops, start=start)
-        return await self._client.request(form.path, body, parse, f"problem '{request.problem.id}'")
-
-    async def _after_rejection(
-        self, request: GenerationRequest, form: RequestFormat, rejected: RequestRejected
-    ) -> list[Choice]:
-        """The choices for a request that was rejected for its length or content, or because the model only thought."""
-        if rejected.code == "content_filter":  # of a hosted server
-            return [Choice("", FinishReason.FILTERED, 0, None)] * request.count
-        if protocol.is_cut_in_thought(rejected):
-            return [Choice(f"{THINK_START}\n", FinishReason.LENGTH, None, None)] * request.count
-        if not protocol.is_too_long(rejected):
-            options = [
-                self._chosen[name] for name in protocol.rejected_settings(form, rejected) if name in self._chosen
-            ]
-            raise servers.rejection_error(rejected, self._client.base, self._model.name, options)
-        try:
-            (probe,) = await self._send(replace(request, count=1), form, 1)
-        except RequestRejected as again:
-            if not protocol.is_too_long(again):
-                raise servers.rejection_error(again, self._client.base, self._model.name) from again
-            return [Choice("", FinishReason.CONTEXT, 0, again.prompt_tokens)] * request.count
-        # The prompt fits, so the answer may fill the rest of the context.
-        if self._model.context is None or probe.prompt_tokens is None:
-            raise self._no_room(request, rejected)
-        try:
-            return await self._send(request, form, max(1, self._model.context - probe.prompt_tokens))
-        except RequestRejected as again:
-            raise self._no_room(request, again) from again
-
-    def _no_room(self, request: GenerationRequest, rejected: RequestRejected) -> ModelError:
-        most = self._settings.of(request.problem).max_total_tokens
-        return ModelError(
-            f"problem '{request.problem.id}' leaves no room for an answer of {most} tokens (--max-tokens) in the "
-            f"context of the server at {self._client.base} ({rejected.message}); lower it, or give the server a longer "
-            "one"
+    def _gave_up(self, failed: list[Sample]) -> Exception:
+        if self._asker.refusal is not None and not self._asker.has_answered:
+            return self._asker.refusal
+        last = failed[-1]
+        return EngineError(
+            f"the server at {self._client.base} gave no answer for {len(failed)} samples in a row, the last of problem "
+            f"'{last.problem_id}': {last.error}"
         )
 
-    def _sample(self, request: GenerationRequest, offset: int, choice: Choice, form: RequestFormat) -> Sample:
-        problem, index = request.problem, request.first_index + offset
-        return Sample(
-            problem.id, index, choice.text, sample_form(problem, form.style), choice.finish, choice.n_tokens,
-            choice.prompt_tokens, choice.token_ids,
-            sample_seed(self._settings.seed, problem, index) if "seed" in form.names else None, choice.think_tokens,
-        )  # fmt: skip
+
+def default_sampling(address: Address, key: str | None) -> dict[str, float] | None:
+    """The server's own sampling settings, named as in `SamplingSettings`; ``None`` if it does not show them."""
+    return _briefly(address, key, lambda client: servers.default_sampling(client, address))
 
 
-async def _find(address: Address, key: str | None, style: PromptStyle) -> ServedModel:
-    """Find the model. Retries are short: enough for a server that is starting, and a missing one is reported soon."""
-    client = ServerClient(address, key, RetryPolicy(30.0, max_outage_s=_OPENING_S, max_attempts=_OPENING_ATTEMPTS))
-    try:
-        return await servers.find_served_model(client, address, style)
-    finally:
-        await client.close()
+def _briefly(address: Address, key: str | None, ask: Callable[[ServerClient], Awaitable[T]]) -> T:
+    """Ask with short retries: enough for a server that is starting, and a missing one is reported soon."""
+
+    async def asked() -> T:
+        client = ServerClient(address, key, RetryPolicy(30.0, max_outage_s=_OPENING_S, max_attempts=_OPENING_ATTEMPTS))
+        try:
+            return await ask(client)
+        finally:
+            await client.close()
+
+    with closing(EventLoopThread()) as loop:
+        return loop.start(asked()).result()

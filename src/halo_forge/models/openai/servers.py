@@ -1,7 +1,6 @@
-"""The kinds of servers, and how the requested model is found.
+"""Find the requested model and the kind of its server.
 
-A server identifies itself in its list of models (``owned_by``). A server of an unknown kind gets only the fields of the
-original interface.
+A server identifies itself in its list of models (``owned_by``).
 
 The list is a help, not a condition: it may be incomplete (OpenRouter), hold other names (Azure) or be missing. A model
 that the user names and the list lacks gets a tiny request, so that a wrong name is reported before a run begins.
@@ -11,93 +10,44 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
+from functools import partial
 from typing import Any
+from urllib.parse import quote
 
 from halo_forge.errors import EngineError, ModelError, did_you_mean
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.openai.address import API_KEY, Address
-from halo_forge.models.openai.http import RequestRejected, ServerClient, TransientError
-from halo_forge.models.openai.protocol import RequestFormat
+from halo_forge.models.openai.failures import RequestRejected, count_in
+from halo_forge.models.openai.http import ServerClient
+from halo_forge.models.openai.kinds import KINDS, LLAMACPP, OLLAMA, OTHER, Api, ServedModel
+from halo_forge.models.openai.reply import ReplyReader
 from halo_forge.types import JSONObject, PromptStyle
 
 _log = logging.getLogger(__name__)
 
 _SHOWN_MODELS = 20
-_NOT_FOUND = (404, 405, 501)
+NOT_FOUND = (404, 405, 501)
 _UNAUTHORIZED = (401, 403)
 _PAYMENT_REQUIRED = 402
-_FEW_TOKENS = 16  # some models refuse a lower limit
-
-
-@dataclass(frozen=True, slots=True)
-class ServerKind:
-    """A kind of server."""
-
-    name: str
-    owned_by: str  # its value of ``owned_by`` in the list of models
-    concurrency: int  # number of concurrent samples: enough to keep the server busy, without a needlessly long queue
-    # request fields that switch off what the server applies by default (top-k, min-p, …)
-    extra_fields: Mapping[str, object] = field(default_factory=dict)
-    # whether it returns the token ids of each choice, which give the length of each of n choices
-    gives_ids: bool = False
-    # the request field that limits a model's thinking, after which the model goes on to its answer
-    think_budget: str | None = None
-    # request fields that make it continue an answer that the request begins; `None` if it is not known to do so
-    continuing: Mapping[str, object] | None = None
-
-    def fields(self, think_budget: int | None) -> Mapping[str, object]:
-        """The fields of every request beyond the original interface."""
-        if self.think_budget is None or think_budget is None:
-            return self.extra_fields
-        return {**self.extra_fields, self.think_budget: think_budget}
-
-
-LLAMACPP = ServerKind(
-    "llama-server",
-    "llamacpp",
-    8,
-    {
-        "samplers": ["temperature", "top_p"],  # only these are applied, in this order
-        "top_k": 0,
-        "min_p": 0.0,
-        "repeat_penalty": 1.0,
-        "cache_prompt": False,  # reusing the cache of an earlier prompt changes the last digits
-    },
-    think_budget="thinking_budget_tokens",
-    continuing={},
-)
-VLLM = ServerKind(
-    "vLLM",
-    "vllm",
-    256,
-    # by default it applies the model's generation_config.json
-    {"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0, "return_token_ids": True},
-    gives_ids=True,
-    continuing={"add_generation_prompt": False, "continue_final_message": True},
-)
-SGLANG = ServerKind(
-    "SGLang",
-    "sglang",
-    128,
-    {"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0},
-    continuing={"continue_final_message": True},
-)
-OLLAMA = ServerKind("Ollama", "library", 4)
-OTHER = ServerKind("unknown", "", 16)
-KINDS = (LLAMACPP, VLLM, SGLANG, OLLAMA)
-
-
-@dataclass(frozen=True, slots=True)
-class ServedModel:
-    name: str
-    kind: ServerKind
-    context: int | None  # the limit on tokens of prompt and answer together, if the server reports it
+FEW_TOKENS = 16  # some models refuse a lower limit
+_ANSWER_ANY_NAME = (LLAMACPP.owned_by, "organization_owner", "koboldcpp")  # the second is LM Studio
+_LLAMACPP_DEFAULTS = {
+    "temperature": "temperature",
+    "top_p": "top_p",
+    "top_k": "top_k",
+    "min_p": "min_p",
+    "presence_penalty": "presence_penalty",
+    "repetition_penalty": "repeat_penalty",
+}
 
 
 def accepted_settings(settings: SamplingSettings, style: PromptStyle, model: ServedModel) -> SamplingSettings:
-    """The settings, with another prompt if their protocol begins an answer that this server may not continue."""
+    """The settings, with their protocol as its harness has it for such a server."""
     protocol = settings.protocol
+    if protocol is not None and not protocol.stops_hosted_models and model.kind is OTHER:
+        protocol = replace(protocol, chat_stop=())
+        settings = replace(settings, protocol=protocol)
     can_continue = model.kind.continuing is not None
     if protocol is None or not protocol.answer_start or can_continue or style is PromptStyle.COMPLETION:
         return settings
@@ -125,23 +75,80 @@ async def find_served_model(client: ServerClient, address: Address, style: Promp
         unreachable = ModelError(f"{error}; start the server, or correct its address")
         if address.model is None:
             raise unreachable from error
+    answered_as = None
     if address.model is None:
         card = _only(cards, address.base)
     elif (listed := next((card for card in cards if _is_named(card, address.model)), None)) is not None:
         card = listed
     else:
         try:
-            await _ask(client, address.model, style)
+            answered_as = await _ask(client, address.model, style)
         except RequestRejected as rejected:
-            if rejected.status not in (400, 422) or address.model in rejected.message:
+            is_wrong_name = rejected.status not in (400, 422) or address.model in rejected.message
+            if is_wrong_name and not rejected.asks_for_responses_api:
                 raise _no_model(rejected, address.base, address.model, cards) from rejected
         except EngineError as error:
             if unreachable is not None:
                 raise unreachable from error
-        card = {"id": address.model, "owned_by": cards[0].get("owned_by") if cards else None}
-    kind = next((kind for kind in KINDS if kind.owned_by == card.get("owned_by")), OTHER)
-    context = card.get("max_model_len")
-    return ServedModel(card["id"], kind, context if isinstance(context, int) else None)
+        card = cards[0] if cards else {"id": address.model}  # it tells the kind of server
+        if len(cards) != 1 or card.get("owned_by") != LLAMACPP.owned_by:
+            model = await _described(client, {"id": card["id"], "owned_by": card.get("owned_by")}, ())
+            return replace(model, name=address.model, aliases=frozenset(), answered_as=answered_as)
+        model = await _described(client, card, cards)  # llama-server has only this one
+        if address.model in model.aliases:
+            return replace(model, name=address.model)
+        return replace(model, name=address.model, aliases=frozenset(), answered_as=card["id"])
+    return await _described(client, card, cards)
+
+
+async def default_sampling(client: ServerClient, address: Address) -> dict[str, float] | None:
+    """The sampling settings that llama-server applies by default; ``None`` for other servers."""
+    params = (await _props(client, address.model)).get("default_generation_settings")
+    params = params.get("params", params) if isinstance(params, dict) else None
+    if not isinstance(params, dict):
+        return None
+    values = {setting: params.get(name) for setting, name in _LLAMACPP_DEFAULTS.items()}
+    # It keeps them as 32-bit floats, and shows 0.8 as 0.800000011920929.
+    return {setting: round(value, 6) for setting, value in values.items() if isinstance(value, int | float)} or None
+
+
+async def ollama_context(client: ServerClient, name: str) -> int | None:
+    """The context with which Ollama has loaded a model."""
+    loaded = (await client.look_up(f"{client.root}/api/ps")).get("models")
+    for model in loaded if isinstance(loaded, list) else ():
+        if isinstance(model, dict) and {model.get("name"), model.get("model")} & {name, f"{name}:latest"}:
+            return count_in(model, "context_length") or None
+    return None
+
+
+async def _described(client: ServerClient, card: Mapping[str, Any], cards: Sequence[Mapping[str, Any]]) -> ServedModel:
+    """The model of one of the `cards` in a server's list."""
+    name, owner = card["id"], card.get("owned_by")
+    kind = next((kind for kind in KINDS if kind.owned_by == owner), OTHER)
+    has_ollama_api = False
+    if kind is OLLAMA or (kind is OTHER and name.split("/")[-2:-1] == [owner]):  # Ollama's owner is the namespace
+        has_ollama_api = "version" in await client.look_up(f"{client.root}/api/version")
+        kind = OLLAMA if has_ollama_api or name.startswith(("hf.co/", "huggingface.co/")) else kind
+    aliases = {name, *(map(str, card["aliases"]) if isinstance(card.get("aliases"), list) else ())}
+    aliases |= {other["id"] for other in cards if card.get("root") and other.get("root") == card["root"]}
+    template = (await _props(client, name)).get("chat_template") if kind is LLAMACPP else None
+    return ServedModel(
+        name,
+        kind,
+        context=count_in(card, "max_model_len") or count_in(card.get("meta"), "n_ctx"),
+        aliases=frozenset(aliases),
+        answers_any_name=owner in _ANSWER_ANY_NAME,
+        has_ollama_api=has_ollama_api,
+        chat_template=template if isinstance(template, str) else None,
+    )
+
+
+async def _props(client: ServerClient, model: str | None) -> JSONObject:
+    """What llama-server shows of itself. With several models it needs the name of one."""
+    props = await client.look_up(f"{client.root}/props")
+    if props.get("role") == "router" and model is not None:
+        return await client.look_up(f"{client.root}/props?model={quote(model, safe='')}")
+    return props
 
 
 def rejection_error(
@@ -156,7 +163,7 @@ def rejection_error(
         advice = f"leave out {' or '.join(options)}"
     elif rejected.status in _UNAUTHORIZED:
         advice = f"set {API_KEY} to a key that it takes"
-    elif rejected.status in _NOT_FOUND:
+    elif rejected.status in NOT_FOUND:
         advice = f"is {base} right, and its model '{model}'?" if model else f"is {base} right? It mostly ends in /v1"
     elif rejected.status == _PAYMENT_REQUIRED:
         advice = "add credit to your account there"
@@ -166,30 +173,26 @@ def rejection_error(
 
 
 async def _list_models(client: ServerClient) -> list[dict[str, Any]]:
+    url, about = f"{client.base}/models", "the list of its models"
     try:
-        return await client.request("/models", None, _cards, "the list of its models")
-    except RequestRejected:
+        cards = (await client.get(url, about)).get("data")
+    except RequestRejected as rejected:
         try:
-            return await client.request("/models", None, _cards, "the list of its models", as_anthropic=True)
+            cards = (await client.get(url, about, as_anthropic=True)).get("data")
         except (RequestRejected, EngineError):
-            pass
-        raise
-
-
-def _cards(answer: JSONObject) -> list[dict[str, Any]]:
-    cards = answer.get("data")
-    if not isinstance(cards, list):
-        raise TransientError("its list of models is none")
+            raise rejected from None
+    cards = cards if isinstance(cards, list) else []
     return [card for card in cards if isinstance(card, dict) and isinstance(card.get("id"), str)]
 
 
-async def _ask(client: ServerClient, model: str, style: PromptStyle) -> None:
-    """Send the smallest request that the model can answer."""
-    prompt: JSONObject = {"prompt": "Hi"}
-    if style is PromptStyle.CHAT:
-        prompt = {"messages": [{"role": "user", "content": "Hi"}]}
-    body = {"model": model, "max_tokens": _FEW_TOKENS, **prompt}
-    await client.request(RequestFormat(style).path, body, lambda _: None, f"model '{model}'")
+async def _ask(client: ServerClient, model: str, style: PromptStyle) -> str | None:
+    """Send the smallest request that the model can answer. Returns the model that the reply names."""
+    is_chat = style is PromptStyle.CHAT
+    prompt: JSONObject = {"messages": [{"role": "user", "content": "Hi"}]} if is_chat else {"prompt": "Hi"}
+    url = client.base + (Api.CHAT if is_chat else Api.COMPLETIONS).value
+    body = {"model": model, "max_tokens": FEW_TOKENS, **prompt}
+    (choice,) = await client.request(url, body, f"model '{model}'", partial(ReplyReader, 1, is_chat=is_chat))
+    return choice.model
 
 
 def _is_named(card: Mapping[str, Any], name: str) -> bool:

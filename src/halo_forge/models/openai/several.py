@@ -1,7 +1,7 @@
 """One model on several servers. Each server gets work as fast as it answers.
 
 A sample's seed does not depend on the server, so a run can be resumed with other servers. A server that fails is given
-up if others still answer, and they answer what it owed. If none answers, all are asked on for some minutes.
+up if others still answer, and they take over its requests. If none answers, all are asked on for some minutes.
 """
 
 from __future__ import annotations

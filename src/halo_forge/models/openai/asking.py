@@ -1,0 +1,266 @@
+"""Ask a server for the samples of one request, until it gives the model's answers or there is a reason for none.
+
+A server's failure is never the model's: a sample without an answer has `FinishReason.ERROR`. Only a prompt that is
+longer than the context, and an answer that a content filter withheld, count against the model.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from functools import partial
+from pathlib import PurePath
+
+from halo_forge import thinking
+from halo_forge.errors import ModelError
+from halo_forge.models import prompting
+from halo_forge.models.base import GenerationRequest, SamplingSettings, sample_seed
+from halo_forge.models.openai import servers
+from halo_forge.models.openai.checks import AnswerChecks
+from halo_forge.models.openai.failures import NoAnswer, RequestRejected
+from halo_forge.models.openai.http import ServerClient
+from halo_forge.models.openai.kinds import OLLAMA, Api
+from halo_forge.models.openai.reply import Choice, ReplyReader
+from halo_forge.models.openai.request_format import RequestFormat, rejected_settings, request_body, without_rejected
+from halo_forge.types import FinishReason, Problem, PromptStyle, Sample
+
+_log = logging.getLogger(__name__)
+
+_GROUP = 4  # samples in one request, if the server reports the token ids of each
+_MAY_BE_THE_PROMPT = (400, 413, 422, 451)  # HTTP statuses of refusals that other prompts may not get
+_ANSWERS_TO_WIDEN = 50
+
+
+class Asker:
+    """Asks one model, and learns from each refusal what its server takes.
+
+    Attributes:
+        format: what the server is known to take.
+        checks: what its answers have shown.
+        has_answered: whether any request has been answered.
+        moderated: ids of the problems whose prompts the service's moderation refused.
+        refusal: the last refusal that may concern one prompt or all of them, as the error to end the run with.
+    """
+
+    def __init__(
+        self,
+        client: ServerClient,
+        form: RequestFormat,
+        settings: SamplingSettings,
+        chosen: Mapping[str, str],
+        concurrency: int,
+    ) -> None:
+        self.format = form
+        self.has_answered = False
+        self.moderated: set[str] = set()
+        self.refusal: ModelError | None = None
+        self._client = client
+        self._settings = settings
+        self._chosen = chosen
+        self.checks = AnswerChecks(form.model, settings, client.base)
+        self._throttle = _Throttle(concurrency)
+        self._needs_context = form.model.kind is OLLAMA
+
+    async def answer(self, request: GenerationRequest) -> list[Sample]:
+        """All samples of one request.
+
+        Raises:
+            ModelError: the server refuses something that the user has to change.
+            EngineError: the server is down.
+        """
+        refusals = 0
+        while True:
+            try:
+                async with self._throttle.slot() as width:
+                    form = self.format
+                    choices = await self._within_context(request, form)
+            except NoAnswer as error:
+                return self._no_answer(request, str(error))
+            except RequestRejected as rejected:
+                if self._adapt(form, rejected) or (rejected.is_shared_context_full and self._throttle.narrow(width)):
+                    continue
+                refusals += 1
+                is_worth_asking_again, why = self._classify(request.problem, form, rejected)
+                if not is_worth_asking_again or refusals >= self._client.retry.max_failed_answers:
+                    return self._no_answer(request, why)
+                await asyncio.sleep(self._client.retry.delay_s(refusals))
+                continue
+            if form.sent_stops(request.problem, self._settings) and any(map(_stopped_in_thinking, choices)):
+                self.format = replace(self.format, thinks=True)
+                continue
+            await self._learn(form, choices[0])
+            return [self._sample(request, offset, choice, form) for offset, choice in enumerate(choices)]
+
+    async def _send(self, request: GenerationRequest, form: RequestFormat, max_tokens: int) -> list[Choice]:
+        client = self._client
+        url = f"{client.root if form.api.is_ollamas else client.base}{form.api.value}"
+        body = request_body(request, self._settings, form, max_tokens)
+        reader = partial(ReplyReader, request.count, is_chat=form.style is PromptStyle.CHAT)
+        return await client.request(url, body, f"problem '{request.problem.id}'", reader)
+
+    async def _within_context(self, request: GenerationRequest, form: RequestFormat) -> list[Choice]:
+        """The choices, with a lower token limit if the context requires it. Some refusals stand for a choice."""
+        max_tokens = self._settings.of(request.problem).max_total_tokens
+        try:
+            return await self._send(request, form, max_tokens)
+        except RequestRejected as rejected:
+            if rejected.code == "content_filter":  # of a hosted server
+                return [Choice("", FinishReason.FILTERED, 0)] * request.count
+            if rejected.is_cut_in_thought:
+                return [Choice(f"{thinking.THINK.start}\n", FinishReason.LENGTH)] * request.count
+            if not rejected.is_about_context or rejected.is_shared_context_full:
+                raise
+            too_long = rejected
+        self.checks.context = context = too_long.context or self.checks.context
+        try:
+            shortest = servers.FEW_TOKENS if form.api is Api.RESPONSES else 1
+            (probe,) = await self._send(replace(request, count=1), form, shortest)
+        except RequestRejected as again:
+            if not again.is_about_context or again.is_shared_context_full:
+                raise
+            return [Choice("", FinishReason.CONTEXT, 0, again.prompt_tokens)] * request.count
+        # The prompt fits, so the answer may fill the rest of the context.
+        if context is None or probe.prompt_tokens is None:
+            raise too_long
+        return await self._send(request, form, max(1, min(max_tokens, context - probe.prompt_tokens)))
+
+    def _adapt(self, form: RequestFormat, rejected: RequestRejected) -> bool:
+        """Whether there is another format to try. A concurrent request may have found it already."""
+        if self.format is form:
+            self.format = without_rejected(form, rejected, self._settings, self._chosen) or form
+        return self.format is not form
+
+    def _classify(self, problem: Problem, form: RequestFormat, rejected: RequestRejected) -> tuple[bool, str]:
+        """Whether the same request may succeed later, and the reason for a sample without an answer.
+
+        Raises:
+            ModelError: no request can succeed.
+        """
+        base, model = self._client.base, form.model.name
+        if rejected.is_shared_context_full:
+            return True, f"the server's context was full each time ({rejected.message}); give it a longer one"
+        why = f"the server refused the prompt: {rejected.message}"
+        if rejected.is_about_policy:
+            self.moderated.add(problem.id)
+            return True, why
+        if rejected.is_about_context:
+            most = self._settings.of(problem).max_total_tokens
+            why = (
+                f"leaves no room for an answer of {most} tokens (--max-tokens) in the context of the server at {base} "
+                f"({rejected.message}); lower it, or give the server a longer one"
+            )
+            self.refusal = ModelError(f"problem '{problem.id}' {why}")
+            return self.has_answered, f"the prompt {why}"
+        settings = rejected_settings(form, rejected)
+        options = [self._chosen[name] for name in settings if name in self._chosen]
+        for option, fields in form.chosen(self._settings).items():
+            options += [option] if any(map(rejected.names, fields)) else []
+        if form.api is Api.OLLAMA_GENERATE and rejected.status in servers.NOT_FOUND:
+            raise ModelError(
+                f"Ollama puts every prompt to /v1/completions into the chat template, and {self._client.root}"
+                f"{form.api.value} refuses ({rejected.message}); give the address of Ollama itself, or use chat prompts"
+            )
+        self.refusal = servers.rejection_error(rejected, base, model, options)
+        if rejected.status not in _MAY_BE_THE_PROMPT or ((options or settings) and not self.has_answered):
+            raise self.refusal from rejected
+        return self.has_answered, why
+
+    async def _learn(self, form: RequestFormat, choice: Choice) -> None:
+        if choice.finish is FinishReason.CONTEXT:
+            return
+        self.has_answered = True
+        self._throttle.note_answer()
+        # Token ids give the length of each sample, so later requests may ask for several.
+        has_lengths = form.model.kind.gives_ids and choice.token_ids is not None
+        if has_lengths and form.group == 1 and self.format is form and "seed" in form.names:
+            self.format = replace(form, group=_GROUP)
+        if self._needs_context:  # Ollama knows it once the model is loaded
+            self.checks.context = await servers.ollama_context(self._client, form.model.name)
+            self._needs_context = False
+
+    def _no_answer(self, request: GenerationRequest, why: str) -> list[Sample]:
+        nothing = Choice("", FinishReason.ERROR, 0, 0, think_tokens=0)
+        return [replace(self._sample(request, at, nothing, self.format), error=why) for at in range(request.count)]
+
+    def _sample(self, request: GenerationRequest, offset: int, choice: Choice, form: RequestFormat) -> Sample:
+        problem, index, settings = request.problem, request.first_index + offset, self._settings
+        text, finish = choice.text, choice.finish
+        if form.style is PromptStyle.CHAT:
+            prompt = "\n".join(message["content"] for message in prompting.chat_messages(problem, settings))
+            text = text.removeprefix(prompting.answer_start(problem, settings))  # some servers repeat it
+        else:
+            prompt = prompting.completion_text(problem, settings)
+        if (cut := _before_stop(text, prompting.stop_sequences(problem, settings, form.style))) is not None:
+            text, finish = cut, FinishReason.STOP
+        anomalies = self.checks.anomalies(replace(choice, finish=finish), prompt, settings.of(problem).max_total_tokens)
+        model = None if finish in (FinishReason.CONTEXT, FinishReason.ERROR) else self.checks.model_of(choice)
+        if model is not None and model.endswith(".gguf"):
+            model = PurePath(model).name  # its directory may differ between servers
+        return Sample(
+            problem.id,
+            index,
+            text,
+            prompting.sample_form(problem, form.style),
+            finish,
+            choice.n_tokens,
+            choice.prompt_tokens,
+            choice.token_ids,
+            seed=sample_seed(settings.seed, problem, index) if "seed" in form.names else None,
+            think_tokens=choice.think_tokens,
+            reasoning=choice.reasoning,
+            model=f"{model} at {choice.provider}" if model and choice.provider else model,
+            anomalies=anomalies or None,
+        )
+
+
+def _stopped_in_thinking(choice: Choice) -> bool:
+    return choice.finish is FinishReason.STOP and thinking.is_thinking_still(choice.text)
+
+
+def _before_stop(text: str, stops: tuple[str, ...]) -> str | None:
+    """The text up to the first stop sequence after the thinking; ``None`` if there is none."""
+    start = thinking.answer_start(text)
+    if start == 0 and (end := text.find(thinking.THINK.end)) >= 0:  # the template opened it
+        start = end + len(thinking.THINK.end)
+    cut = None if start is None else prompting.truncate_at_stop(text[start:], stops)
+    return None if cut is None else text[:start] + cut
+
+
+class _Throttle:
+    """Lets fewer requests run at once while they overflow a context that they share."""
+
+    def __init__(self, most: int) -> None:
+        self._most = self._width = most
+        self._running = self._answers = 0
+        self._freed = asyncio.Event()
+        self._has_warned = False
+
+    @asynccontextmanager
+    async def slot(self) -> AsyncIterator[int]:
+        """Wait until a request may run. Gives the number that may run at once."""
+        while self._running >= self._width:
+            self._freed.clear()
+            await self._freed.wait()
+        self._running += 1
+        try:
+            yield self._width
+        finally:
+            self._running -= 1
+            self._freed.set()
+
+    def narrow(self, width: int) -> bool:
+        """Allow half of the `width` at which a request failed. False if it ran alone."""
+        if width > 1 and not self._has_warned:
+            self._has_warned = True
+            _log.warning("parallel requests overflow the context that they share at the server; sending fewer at once")
+        self._width, self._answers = min(self._width, max(1, width // 2)), 0
+        return width > 1
+
+    def note_answer(self) -> None:
+        """After many answers in a row, one more request may run."""
+        self._answers += 1
+        if self._answers >= _ANSWERS_TO_WIDEN:
+            self._width, self._answers = min(self._most, self._width + 1), 0

@@ -1,0 +1,185 @@
+"""What goes wrong with a request, and whose fault it is.
+
+Limits: there is no common form for errors, so most kinds are told apart by the words in the server's message.
+"""
+
+from __future__ import annotations
+
+import email.utils
+import re
+import time
+from contextlib import suppress
+from typing import Any
+
+import httpx
+
+from halo_forge.errors import EngineError
+from halo_forge.types import JSONObject
+
+_SHOWN = 300  # characters of a server's message
+_TAGS = re.compile(r"<(style|script)\b.*?</\1>|<[^>]*>", re.DOTALL | re.IGNORECASE)  # of a page in HTML
+_RETRIED = frozenset({408, 409, 425, 429})  # HTTP statuses that are retried, besides 5xx
+_NO_QUOTA = "insufficient_quota"  # an HTTP 429 that waiting does not resolve
+_CONTEXT = re.compile(
+    r"context_length_exceeded|exceed_context_size|context (length|size|window)|prompt is too long|reduce the length"
+    r"|max_model_len|maximum model length|kv cache is full|space in the kv cache"
+)
+_NAMES_A_LENGTH = re.compile(r"prompt|input|message|context_length_exceeded|\d\d\d")
+_CONTEXT_LENGTH = re.compile(r"(?:max_model_len=(?:max_total_tokens=)?|maximum context length is )(\d+)")
+_POLICY = re.compile(
+    r"invalid_prompt|flagged|moderation|content.policy|usage polic|data_?inspection|content exists risk"
+)
+_ONLY_RESPONSES = re.compile(r"v1/responses|responses api|not a chat model|operation (does not work|is unsupported)")
+
+
+class RequestRejected(Exception):
+    """The server rejected the request as it is.
+
+    Attributes:
+        status: the HTTP status.
+        code: the server's error code, or its error type; may be empty.
+        param: the field of the request that is at fault, if the server names it.
+        prompt_tokens: length of a prompt that is too long, if the server reports it.
+        context: length of the model's context, if the server reports it.
+    """
+
+    def __init__(self, status: int, message: str, details: JSONObject) -> None:
+        super().__init__(message)
+        self.status = status
+        self.message = message
+        # llama.cpp repeats the HTTP status in "code", and names the error in "type"
+        self.code: str = next((details[key] for key in ("code", "type") if isinstance(details.get(key), str)), "")
+        self.param = details.get("param")
+        self.prompt_tokens = count_in(details, "n_prompt_tokens")
+        stated = _CONTEXT_LENGTH.search(message)
+        self.context = int(stated[1]) if stated else count_in(details, "n_ctx")
+        self._words = f"{self.code} {message.partition(': ')[2]}".lower()
+
+    def names(self, field: str) -> bool:
+        """Whether the server blames this field of the request."""
+        return self.param == field or re.search(rf"\b{re.escape(field)}\b", self.message) is not None
+
+    @property
+    def is_about_context(self) -> bool:
+        """Whether something did not fit: this request, or all that the server works on together."""
+        return self.status in (400, 413, 422, 500, 502) and _CONTEXT.search(self._words) is not None
+
+    @property
+    def is_shared_context_full(self) -> bool:
+        """Whether the context is full and nothing says that this request is too long for it.
+
+        Where parallel requests share one context, the server then aborts all of them.
+        """
+        if not self.is_about_context:
+            return False
+        if self.prompt_tokens is not None:
+            return self.context is not None and self.prompt_tokens < self.context
+        return _NAMES_A_LENGTH.search(self._words) is None
+
+    @property
+    def is_cut_in_thought(self) -> bool:
+        """Whether the model used up its tokens while thinking, which OpenAI may report as a refusal."""
+        return self.status == 400 and "output limit was reached" in self._words
+
+    @property
+    def is_about_policy(self) -> bool:
+        """Whether a service's moderation refused the prompt. That happens to harmless prompts, and not every time."""
+        return self.status in (400, 403, 422, 451) and _POLICY.search(self._words) is not None
+
+    @property
+    def asks_for_responses_api(self) -> bool:
+        """Whether the model may only be had at ``/responses``."""
+        return self.status in (400, 404) and _ONLY_RESPONSES.search(self._words) is not None
+
+
+class TransientError(Exception):
+    """An error that may be temporary.
+
+    Attributes:
+        busy: whether the server is working but overloaded.
+        retry_after_s: how long the server asks to wait before the next attempt.
+    """
+
+    def __init__(self, message: str, *, busy: bool = False, retry_after_s: float = 0.0) -> None:
+        super().__init__(message)
+        self.busy = busy
+        self.retry_after_s = retry_after_s
+
+
+class AnswerFailed(TransientError):
+    """The server accepted the request, and then gave no whole answer. Each attempt may cost tokens."""
+
+
+class NoAnswer(EngineError):
+    """One request keeps failing, although the server is up."""
+
+
+def reported_error(event: JSONObject) -> JSONObject | None:
+    """The part of a reply with HTTP status 200, or of one event of a stream, that reports an error under ``error``."""
+    if event.get("type") == "error" and "error" not in event:  # the Responses API
+        return {"error": event}
+    choices = event.get("choices")
+    parts = (event, event.get("response"), *(choices if isinstance(choices, list) else ()))
+    return next((part for part in parts if isinstance(part, dict) and part.get("error")), None)
+
+
+def failure(response: httpx.Response, content: JSONObject | None, key: str | None) -> Exception:
+    """The exception for an error. Its message is one line, without the API key.
+
+    Args:
+        content: the body; for HTTP status 200, its `reported_error`.
+    """
+    details = None if content is None else content.get("error")
+    details = details if isinstance(details, dict) else {}
+    status = response.status_code
+    if response.is_success:  # gateways and streams report an error this way, with the HTTP status as its code
+        status = details["code"] if type(details.get("code")) is int else httpx.codes.BAD_GATEWAY
+        status = status if 400 <= status < 600 else httpx.codes.BAD_GATEWAY
+    message = without_key(f"HTTP {response.status_code}: {_message(response, content)}", key)[:_SHOWN]
+    rejected = RequestRejected(status, message, details)
+    may_pass = (status in _RETRIED or status >= 500) and status != httpx.codes.NOT_IMPLEMENTED
+    if not may_pass or rejected.code == _NO_QUOTA or rejected.is_about_context:
+        return rejected
+    busy = status == httpx.codes.TOO_MANY_REQUESTS
+    kind = AnswerFailed if response.is_success and not busy else TransientError
+    return kind(message, busy=busy, retry_after_s=_retry_after(response.headers.get("retry-after", "")))
+
+
+def without_key(text: str, key: str | None) -> str:
+    """A server's text without the API key, which some repeat."""
+    return text if key is None else text.replace(key, "[key]")
+
+
+def one_line(text: str) -> str:
+    """A server's text without line ends and control characters."""
+    return " ".join("".join(c if c.isprintable() else " " for c in text).split())
+
+
+def count_in(counts: object, *keys: str) -> int | None:
+    """The first of these counts that a JSON object has."""
+    values = (counts.get(key) for key in keys) if isinstance(counts, dict) else ()
+    return next((value for value in values if type(value) is int and value >= 0), None)
+
+
+def _message(response: httpx.Response, content: JSONObject | None) -> str:
+    if response.is_redirect:
+        return one_line(f"it has moved to {response.headers.get('location', 'nowhere')}")
+    error: Any = content
+    said = []
+    while isinstance(error, dict):  # the message may lie in an object in an object
+        metadata = error.get("metadata")
+        said += [metadata["raw"]] if isinstance(metadata, dict) and "raw" in metadata else []  # OpenRouter
+        error = next((error[key] for key in ("error", "message", "detail") if error.get(key)), None)
+    if error is not None:
+        return one_line(" ".join(map(str, [error, *said])))
+    text = str((content or {}).get("error")) if response.is_success else _TAGS.sub(" ", response.text)
+    return one_line(text) or response.reason_phrase
+
+
+def _retry_after(header: str) -> float:
+    """Seconds to wait, from a number or a date (RFC 9110, 10.2.3); 0 if the header is neither."""
+    with suppress(ValueError):
+        return max(0.0, float(header.strip() or 0))
+    with suppress(ValueError, OverflowError):
+        return max(0.0, email.utils.parsedate_to_datetime(header).timestamp() - time.time())
+    return 0.0

@@ -1,0 +1,66 @@
+"""Decide whether the model that a reply names is clearly not the one that was asked for.
+
+Services answer under other names all the time: dated versions, deployments, aliases of a gateway. So two names differ
+only if they contradict each other. A server that answers for any name is held to more, because there the name that was
+asked for proves nothing.
+"""
+
+from __future__ import annotations
+
+import re
+
+_FAMILIES = r"gpt|claude|gemini|gemma|grok|qwen|llama|deepseek|[a-z]+tral|phi|smollm|glm|kimi|minimax|granite|starcoder"
+_TIERS = r"mini|nano|flash|lite|pro|haiku|sonnet|opus"
+_FAMILY = re.compile(rf"(?<![a-z])(?:{_FAMILIES})(?![a-z])")
+_TIER = re.compile(rf"(?<![a-z])(?:{_TIERS})(?![a-z])")
+_VERSION = re.compile(rf"(?<![a-z])(?:{_FAMILIES}|{_TIERS})-?v?(\d(?:[.p-]?\d)?)(?!\d|[\d.]*[bm]\b)")
+_SIZE = re.compile(r"(?<![a-z\d.])(?:(\d+)\.)?(\d+b|\d\d+m)\b")
+_DATE = re.compile(r"(?<!\d)(?:20\d\d-?\d\d-?\d\d|\d{4})(?![\d])")
+_WORD = re.compile(r"[a-z]+|\d+")
+_SAY_NOTHING = frozenset({"latest", "gguf", "ggml", "model", "hf"})
+_UNNAMED_FILE = re.compile(r"(ggml-)?model([-.](b?f\d\d|i?q\d[-\w]*))?(\.gguf)?|sha256-\w+")
+
+
+def is_other_model(asked: str, answered: str, *, answers_any_name: bool) -> bool:
+    """Whether `answered` clearly is another model than `asked`."""
+    first, second = _plain(asked), _plain(answered)
+    if first == second:
+        return False
+    if _contradict(first, second):
+        return True
+    if not answers_any_name or _UNNAMED_FILE.fullmatch(second):
+        return False
+    return not _words(_DATE.sub("", first)) <= _words(answered.lower())
+
+
+def _plain(name: str) -> str:
+    """The name without its owner or directory."""
+    return re.split(r"[/\\]", name.rstrip("/"))[-1].lower().replace("_", "-").replace(" ", "-")
+
+
+def _words(name: str) -> set[str]:
+    return set(_WORD.findall(name)) - _SAY_NOTHING
+
+
+def _contradict(first: str, second: str) -> bool:
+    """Whether both names state a family, a version or a size, and not the same; or are two tiers of one version."""
+    for facts in (_families, _versions, _sizes):
+        if facts(first) and facts(second) and facts(first).isdisjoint(facts(second)):
+            return True
+    tiers, other_tiers = set(_TIER.findall(first)), set(_TIER.findall(second))
+    are_exact = _versions(first) and _versions(second)  # gpt-4o is not gpt-4o-mini, but deepseek-chat may be any tier
+    are_related = _families(first) & _families(second)
+    return tiers != other_tiers and bool(are_exact or (are_related and tiers and other_tiers))
+
+
+def _families(name: str) -> set[str]:
+    return {"mistral" if family.endswith("tral") else family for family in _FAMILY.findall(name)}
+
+
+def _versions(name: str) -> set[str]:
+    return {re.sub(r"\D", "", version).rstrip("0") for version in _VERSION.findall(name)}
+
+
+def _sizes(name: str) -> set[str]:
+    """Names that may not contain a dot write 1.5b as 1-5b, so the part after the dot counts too."""
+    return {size for whole, rest in _SIZE.findall(name) for size in (rest, f"{whole}.{rest}" if whole else rest)}

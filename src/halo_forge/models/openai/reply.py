@@ -1,0 +1,213 @@
+"""Read a server's reply, streamed or whole: chat completions, completions, the Responses API, and Ollama's own.
+
+A reply that does not hold the model's whole answer raises `AnswerFailed`, whatever its HTTP status. A model's reasoning
+is kept apart from its answer, and counted in its tokens. If there is nothing but reasoning, the text is the reasoning
+after an opening tag that is never closed, so that a draft in it is not judged as the answer.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from dataclasses import dataclass, field
+from typing import Any
+
+from halo_forge.models.openai.failures import AnswerFailed, count_in, one_line
+from halo_forge.thinking import THINK, thinks
+from halo_forge.types import FinishReason, JSONObject
+
+# Servers invent their own words for a failure, so every word that is not listed here is one.
+_FINISH_REASONS = {
+    word: reason
+    for reason, words in {
+        FinishReason.STOP: "stop stop_sequence eos eos_token end end_turn end_of_turn normal complete completed",
+        FinishReason.LENGTH: "length max_tokens max_output_tokens model_length model_context_window_exceeded",
+        FinishReason.FILTERED: "content_filter content_filtered safety recitation refusal sensitive blocklist spii "
+        "prohibited_content guardrail_intervened",
+        FinishReason.UNKNOWN: "tool_calls tool_use function_call malformed_function_call function_call_filter "
+        "repetition",
+    }.items()
+    for word in words.split()
+}
+_NATIVE_FAILURE = re.compile("error|abort|cancel|timeout|insufficient", re.IGNORECASE)
+# A server may have the same reasoning in several of these.
+_REASONING_FIELDS = (
+    "reasoning_content",
+    "reasoning",
+    "reasoning_text",
+    "thinking",
+    "reasoning_details",
+    "thinking_blocks",
+)
+_THINKING_PARTS = ("thinking", "reasoning")
+_LONGEST_NAME = 200
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """One answer of a reply. Unknown values are ``None``."""
+
+    text: str
+    finish: FinishReason
+    n_tokens: int | None = None
+    prompt_tokens: int | None = None
+    token_ids: tuple[int, ...] | None = None
+    think_tokens: int | None = None
+    reasoning: str | None = None
+    model: str | None = None
+    provider: str | None = None
+
+
+@dataclass(slots=True)
+class _Pieces:
+    """What has arrived of one choice."""
+
+    text: list[str] = field(default_factory=list)
+    reasoning: list[str] = field(default_factory=list)
+    token_ids: list[int] | None = None
+    reason: str | None = None
+
+    def add(self, message: dict[str, Any]) -> None:
+        thoughts, text = _split_content(message.get("content") or message.get("text") or message.get("refusal"))
+        for name in _REASONING_FIELDS:
+            if not thoughts and name in message:
+                thoughts = "".join(_split_content(message[name]))
+        self.text.append(text)
+        self.reasoning.append(thoughts)
+
+
+class ReplyReader:
+    """A `halo_forge.models.openai.http.Reader` for a request for `count` answers."""
+
+    def __init__(self, count: int, *, is_chat: bool) -> None:
+        self._count = count
+        self._is_chat = is_chat
+        self._choices: dict[int, _Pieces] = defaultdict(_Pieces)
+        self._usage: dict[str, Any] = {}
+        self._model: object = None
+        self._provider: object = None
+
+    def feed(self, event: JSONObject) -> None:
+        """Take the next object of a stream, or the whole reply."""
+        if event.get("type") in ("response.completed", "response.incomplete", "response.failed"):
+            event = _object(event.get("response"))  # it repeats all that came before
+        self._model = event.get("model") or self._model
+        self._provider = event.get("provider") or self._provider
+        self._usage = _object(event.get("usage")) or self._usage
+        if isinstance(choices := event.get("choices"), list):
+            for position, choice in enumerate(choices):
+                if isinstance(choice, dict):
+                    self._add_choice(position, choice)
+        elif "output" in event:
+            self._add_response(event)
+        elif "done" in event:
+            self._add_ollama(event)
+
+    def finish(self, *, streamed: bool) -> list[Choice]:
+        """The answers, by their index."""
+        choices = [pieces for _, pieces in sorted(self._choices.items())]
+        if not choices and _tokens(self._usage)[1]:
+            choices = [_Pieces() for _ in range(self._count)]  # Gemini, if the model only thought
+        if len(choices) < self._count:
+            raise AnswerFailed(f"the reply has {len(choices)} of the {self._count} answers that were asked for")
+        if streamed and not self._usage and any(pieces.reason is None for pieces in choices):
+            raise AnswerFailed("the stream ended before the answer did")
+        return [self._choice(pieces) for pieces in choices[: self._count]]
+
+    def _add_choice(self, position: int, choice: dict[str, Any]) -> None:
+        index = count_in(choice, "index")
+        pieces = self._choices[position if index is None else index]
+        pieces.add(_object(choice.get("delta") or choice.get("message") or choice))
+        if isinstance(ids := choice.get("token_ids"), list) and all(type(one) is int for one in ids):
+            pieces.token_ids = [] if pieces.token_ids is None else pieces.token_ids
+            pieces.token_ids += ids
+        if reason := choice.get("finish_reason"):
+            pieces.reason = str(reason)
+            native = str(choice.get("native_finish_reason"))  # OpenRouter maps some of a provider's failures to "stop"
+            if _NATIVE_FAILURE.search(native):
+                pieces.reason = native
+
+    def _add_response(self, response: JSONObject) -> None:
+        pieces = self._choices[0]
+        for item in map(_object, response["output"] if isinstance(response["output"], list) else ()):
+            if item.get("type") == "reasoning":
+                pieces.add({"reasoning": item.get("content") or item.get("summary")})
+            else:
+                pieces.add(item)
+        pieces.reason = _object(response.get("incomplete_details")).get("reason") or response.get("status")
+
+    def _add_ollama(self, event: JSONObject) -> None:
+        pieces = self._choices[0]
+        pieces.add(_object(event.get("message")) or {"text": event.get("response"), "thinking": event.get("thinking")})
+        pieces.reason = event.get("done_reason") or ("stop" if event["done"] else None)
+        if event["done"]:
+            counts = {"prompt_tokens": event.get("prompt_eval_count"), "completion_tokens": event.get("eval_count")}
+            self._usage = counts
+
+    def _choice(self, pieces: _Pieces) -> Choice:
+        finish = FinishReason.UNKNOWN
+        if pieces.reason is not None:
+            word = str(pieces.reason).lower().partition(":")[0]  # Gemini has "content_filter: RECITATION"
+            if word not in _FINISH_REASONS:
+                raise AnswerFailed(f"it gave the answer up (finish reason {_name(str(pieces.reason))})")
+            finish = _FINISH_REASONS[word]
+        prompt_tokens, n_tokens, think_tokens = _tokens(self._usage)
+        ids = None if pieces.token_ids is None else tuple(pieces.token_ids)
+        if self._count > 1:  # the usage is that of all choices together
+            n_tokens, think_tokens = None if ids is None else len(ids), None
+        text, reasoning = "".join(pieces.text), "".join(pieces.reasoning)
+        reasoning = reasoning if reasoning.strip() else ""  # templates write empty thinking if it is switched off
+        if not text.strip() and finish is not FinishReason.FILTERED:
+            if not (text or reasoning or n_tokens) and (n_tokens == 0 or finish is FinishReason.UNKNOWN):
+                raise AnswerFailed("the answer is empty, and no token was generated")
+            if reasoning or think_tokens or (finish is FinishReason.LENGTH and self._is_chat and not text):
+                text, reasoning, think_tokens = f"{THINK.start}\n{reasoning}", "", n_tokens  # it may be hidden
+        kept = reasoning if reasoning and not thinks(text) else None
+        model, provider = _name(self._model), _name(self._provider)
+        return Choice(text, finish, n_tokens, prompt_tokens, ids, think_tokens, kept, model, provider)
+
+
+def _tokens(usage: dict[str, Any]) -> tuple[int | None, int | None, int | None]:
+    """Tokens of the prompt, generated tokens with those of reasoning, and those of reasoning alone."""
+    prompt = count_in(usage, "prompt_tokens", "input_tokens")
+    generated = count_in(usage, "completion_tokens", "output_tokens")
+    total = count_in(usage, "total_tokens")
+    reasoning = count_in(
+        usage.get("completion_tokens_details") or usage.get("output_tokens_details"), "reasoning_tokens"
+    )
+    reasoning = count_in(usage, "reasoning_tokens") if reasoning is None else reasoning
+    if total is not None and prompt is not None:
+        beyond = total - prompt - (generated or 0)
+        if beyond > 0 and beyond == sum(
+            count_in(usage, f"cache_{use}_input_tokens") or 0 for use in ("read", "creation")
+        ):
+            return prompt + beyond, generated, reasoning  # Anthropic's way to count a cached prompt
+        if beyond > 0:  # Gemini and xAI have reasoning in the total alone
+            return prompt, total - prompt, reasoning if reasoning or generated is None else beyond
+    if generated is not None and reasoning is not None and reasoning > generated:
+        generated += reasoning
+    return prompt, generated, reasoning
+
+
+def _split_content(content: object) -> tuple[str, str]:
+    """The thinking and the answer. Mistral and multimodal servers send a list of parts instead of a text."""
+    if isinstance(content, str):
+        return "", content
+    thoughts, text = "", ""
+    for part in content if isinstance(content, list) else ():
+        fields = part if isinstance(part, dict) else {"text": part}
+        inner = next((fields[key] for key in ("text", "thinking", "summary", "refusal") if key in fields), None)
+        words = "".join(_split_content(inner))
+        if fields.get("type") in _THINKING_PARTS:
+            thoughts += words
+        else:
+            text += words
+    return thoughts, text
+
+
+def _object(value: object) -> dict[str, Any]:
+    return value if isinstance(value, dict) else {}
+
+
+def _name(value: object) -> str | None:
+    return (one_line(value[:_LONGEST_NAME]) or None) if isinstance(value, str) else None

@@ -1,0 +1,171 @@
+"""Build requests in the format that a server takes, and adapt the format to what it refuses.
+
+The interfaces: https://platform.openai.com/docs/api-reference and https://docs.ollama.com/api. A setting that the user
+chose is never left out. A server of an unknown kind gets nothing beyond OpenAI's interface unless the user asks for it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Mapping
+from dataclasses import dataclass, field, replace
+
+from halo_forge.models import prompting
+from halo_forge.models.base import GenerationRequest, SamplingSettings, sample_seed
+from halo_forge.models.openai.failures import RequestRejected
+from halo_forge.models.openai.kinds import OLLAMA, Api, ServedModel
+from halo_forge.models.openai.sampling_fields import chosen_fields, optional_fields
+from halo_forge.types import JSONObject, Problem, PromptStyle
+
+_FEW_STOPS = 4  # the original interface accepts no more
+_UNSUPPORTED = ("not support", "unsupported", "instead", "extra", "unrecognized", "unknown", "not permitted")
+_SETTINGS = ("top_p", "temperature", "seed", "max_tokens")  # in the order in which they are given up
+_OTHER_NAMES = {"max_tokens": "max_completion_tokens", "seed": "random_seed"}  # OpenAI's and Mistral's
+_STREAMING = {"stream": True, "stream_options": {"include_usage": True}}
+
+
+@dataclass(frozen=True, slots=True)
+class RequestFormat:
+    """The request format that a server accepts: at first what most accept, then without what this one rejected."""
+
+    api: Api
+    model: ServedModel
+    dropped: frozenset[str] = frozenset()  # optional fields that the server refuses
+    group: int = 1  # number of samples that one request may ask for
+    # sampling setting -> the server's name for it. Settings that the server refuses are absent
+    names: Mapping[str, str] = field(default_factory=lambda: {setting: setting for setting in _SETTINGS})
+    stops: int | None = None  # how many stop sequences the server accepts; `None` means any number
+    thinks: bool = False  # whether the model was seen to think, so that a server's stop would cut its thinking
+
+    @classmethod
+    def of(cls, model: ServedModel, style: PromptStyle) -> RequestFormat:
+        """The format to try first."""
+        if style is PromptStyle.CHAT:
+            form = cls(Api.OLLAMA_CHAT if model.has_ollama_api else Api.CHAT, model)
+        else:
+            form = cls(Api.OLLAMA_GENERATE if model.kind is OLLAMA else Api.COMPLETIONS, model)
+        return replace(form, names={**form.names, "max_tokens": "num_predict"}) if form.api.is_ollamas else form
+
+    @property
+    def style(self) -> PromptStyle:
+        return PromptStyle.COMPLETION if self.api in (Api.COMPLETIONS, Api.OLLAMA_GENERATE) else PromptStyle.CHAT
+
+    @property
+    def omitted(self) -> tuple[str, ...]:
+        """The sampling settings that the server refuses."""
+        refused = tuple(setting for setting in _SETTINGS if setting not in self.names)
+        return (*refused, "stop") if self.stops == 0 else refused
+
+    def sent_stops(self, problem: Problem, settings: SamplingSettings) -> tuple[str, ...]:
+        """The stop sequences for the server. It would cut thinking too, and any new answer may begin with some."""
+        may_think = self.thinks or (self.style is PromptStyle.CHAT and not prompting.answer_start(problem, settings))
+        return () if may_think else prompting.stop_sequences(problem, settings, self.style)[: self.stops]
+
+    def optional(self, settings: SamplingSettings) -> JSONObject:
+        """The fields that are left out if the server refuses them."""
+        fields = optional_fields(self.model, self.api, settings)
+        if not self.api.is_ollamas:  # which stream by default
+            fields |= {"stream": True} if self.api is Api.RESPONSES else _STREAMING
+        dropped = self.dropped | ({"stream_options"} if "stream" in self.dropped else set())
+        return {name: value for name, value in fields.items() if name not in dropped}
+
+    def chosen(self, settings: SamplingSettings) -> dict[str, JSONObject]:
+        """The further fields that the user asked for, by the option that did."""
+        return chosen_fields(self.model, self.api, settings)
+
+
+def request_body(
+    request: GenerationRequest, settings: SamplingSettings, form: RequestFormat, max_tokens: int
+) -> JSONObject:
+    """The body of a request."""
+    problem = request.problem
+    settings = settings.of(problem)
+    values = {
+        "max_tokens": max_tokens,
+        "temperature": settings.temperature,
+        "top_p": settings.top_p,
+        "seed": sample_seed(settings.seed, problem, request.first_index),
+    }
+    left = {name for name in settings.left_to_server or () if getattr(problem.sampling, name, None) is None}
+    sampling: JSONObject = {
+        form.names[name]: values[name] for name in values if name in form.names and name not in left
+    }
+    if stops := form.sent_stops(problem, settings):
+        sampling["stop"] = list(stops)
+    if request.count > 1:
+        sampling["n"] = request.count
+    if form.api.is_ollamas:
+        sampling = {"options": sampling, "truncate": False, "shift": False}
+    body = {"model": form.model.name, **sampling, **form.optional(settings), **_prompt(problem, settings, form)}
+    for fields in form.chosen(settings).values():
+        body = _merged(body, fields)
+    if body.get("stream") is not True:
+        body.pop("stream_options", None)
+    return body
+
+
+def _prompt(problem: Problem, settings: SamplingSettings, form: RequestFormat) -> JSONObject:
+    if form.style is PromptStyle.COMPLETION:
+        raw = {"raw": True} if form.api.is_ollamas else {}
+        return {"prompt": prompting.completion_text(problem, settings), **raw}
+    messages = prompting.chat_messages(problem, settings)
+    if form.api is Api.RESPONSES:
+        return {"input": messages, "store": False}
+    continuing = form.model.kind.continuing if prompting.answer_start(problem, settings) else None
+    return {"messages": messages, **(continuing or {})}
+
+
+def _merged(body: JSONObject, fields: Mapping[str, object]) -> JSONObject:
+    """`body` with `fields`. Objects are merged, and ``None`` removes a field."""
+    merged = dict(body)
+    for name, value in fields.items():
+        if value is None:
+            merged.pop(name, None)
+        elif isinstance(value, dict) and isinstance(body.get(name), dict):
+            merged[name] = _merged(body[name], value)
+        else:
+            merged[name] = value
+    return merged
+
+
+def without_rejected(
+    form: RequestFormat, rejected: RequestRejected, settings: SamplingSettings, chosen: Container[str]
+) -> RequestFormat | None:
+    """The format without the part that the server rejected, or ``None`` if that part cannot be left out.
+
+    Args:
+        chosen: the settings that the user insists on.
+    """
+    message = rejected.message.lower()
+    if form.api is Api.CHAT and rejected.asks_for_responses_api:
+        names = {"top_p": "top_p", "temperature": "temperature", "max_tokens": "max_output_tokens"}
+        if "seed" in chosen:  # it has none, and says so itself
+            names["seed"] = "seed"
+        return RequestFormat(Api.RESPONSES, form.model, names=names)
+    if rejected.status not in (400, 422):
+        return None
+    if "chat template" in message and form.api is Api.CHAT and settings.prompt_style is PromptStyle.AUTO:
+        # a base model, so no chat request has succeeded and no sample exists yet
+        return RequestFormat.of(form.model, prompting.style_of(settings, PromptStyle.COMPLETION))
+    if rejected.is_about_context or rejected.is_cut_in_thought or rejected.is_about_policy:
+        return None
+    if refused := {name for name in form.optional(settings) if rejected.names(name)}:
+        return replace(form, dropped=form.dropped | refused, group=1)
+    is_unsupported = any(word in message for word in _UNSUPPORTED)
+    for setting in rejected_settings(form, rejected):
+        if setting == "max_tokens" and not is_unsupported:
+            continue  # only the value is wrong, and without a limit an answer may be long and expensive
+        # A server that ignores unknown fields would ignore the other name of the seed too.
+        other = None if setting == "seed" and "extra" not in message else _OTHER_NAMES.get(setting)
+        if other is not None and form.names[setting] != other and form.api is Api.CHAT:
+            return replace(form, names={**form.names, setting: other})
+        if setting not in chosen:
+            names = {known: name for known, name in form.names.items() if known != setting}
+            return replace(form, names=names, group=1 if setting == "seed" else form.group)
+    if form.stops != 0 and rejected.names("stop"):
+        return replace(form, stops=_FEW_STOPS if form.stops is None else 0)  # answers are cut here too
+    return None
+
+
+def rejected_settings(form: RequestFormat, rejected: RequestRejected) -> list[str]:
+    """The sampling settings that a refusal names, in the order in which they are given up."""
+    return [setting for setting in _SETTINGS if setting in form.names and rejected.names(form.names[setting])]

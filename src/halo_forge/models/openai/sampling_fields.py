@@ -1,0 +1,80 @@
+"""The request fields for top-k, penalties and thinking, which OpenAI's interface lacks or servers name differently."""
+
+from __future__ import annotations
+
+from halo_forge.errors import ModelError
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.openai.kinds import LLAMACPP, OLLAMA, Api, ServedModel
+from halo_forge.types import JSONObject
+
+_FURTHER = ("top_k", "presence_penalty", "repetition_penalty")
+_LLAMACPP_NAMES = {"repetition_penalty": "repeat_penalty"}  # Ollama's too
+_LLAMACPP_ORDER = ["penalties", "temperature", "top_k", "top_p", "min_p"]
+
+
+def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings) -> JSONObject:
+    """The fields that a request can do without."""
+    kind, left = model.kind, settings.left_to_server or ()
+    unsent = {*left, *(_LLAMACPP_NAMES.get(name) for name in left), *(["samplers"] if left else [])}
+    fields = {
+        name: value for name, value in kind.extra_fields.items() if name not in unsent and name not in _set(settings)
+    }
+    if kind.think_budget is not None and settings.think_budget is not None:
+        fields[kind.think_budget] = settings.think_budget
+    if settings.thinking is None or kind.renders_template or api.is_ollamas:
+        return fields
+    # Services have different switches, so they get all. The reply shows whether one has worked.
+    if api is Api.RESPONSES:
+        return fields if settings.thinking else {**fields, "reasoning": {"effort": "none"}}
+    fields["chat_template_kwargs"] = settings.template_arguments
+    fields["thinking"] = {"type": "enabled" if settings.thinking else "disabled"}
+    return fields if settings.thinking else {**fields, "reasoning_effort": "none"}
+
+
+def chosen_fields(model: ServedModel, api: Api, settings: SamplingSettings) -> dict[str, JSONObject]:
+    """The fields that the user asked for, by the option that did. Later ones win.
+
+    Raises:
+        ModelError: the server is known to ignore one.
+    """
+    chosen: dict[str, JSONObject] = {}
+    for name, value in _set(settings).items():
+        chosen[f"--{name.replace('_', '-')}"] = _sampler_fields(model, api, name, value)
+    if settings.thinking is not None and model.kind.renders_template:
+        chosen["--thinking"] = {"chat_template_kwargs": settings.template_arguments}
+    elif settings.thinking is not None and api.is_ollamas:
+        chosen["--thinking"] = {"think": settings.thinking}
+    if settings.reasoning_effort is not None:
+        chosen["--reasoning-effort"] = _effort_fields(model, api, settings.reasoning_effort)
+    for name, value in (settings.request_fields or {}).items():
+        chosen[f"--request-field {name}"] = {name: value}
+    return chosen
+
+
+def _set(settings: SamplingSettings) -> JSONObject:
+    return {name: value for name in _FURTHER if (value := getattr(settings, name)) is not None}
+
+
+def _sampler_fields(model: ServedModel, api: Api, name: str, value: float) -> JSONObject:
+    if model.kind is OLLAMA and not api.is_ollamas and name != "presence_penalty":
+        raise ModelError(
+            f"Ollama ignores --{name.replace('_', '-')} at /v1, and its own interface (/api) cannot be reached; "
+            "leave it out, or give the address of Ollama itself"
+        )
+    if model.kind is not LLAMACPP and not api.is_ollamas:
+        return {name: value}
+    fields: JSONObject = {_LLAMACPP_NAMES.get(name, name): value}
+    if name.endswith("_penalty"):
+        fields["repeat_last_n"] = -1 if model.context is None else model.context  # by default only the last 64 tokens
+    return {"options": fields} if api.is_ollamas else {**fields, "samplers": _LLAMACPP_ORDER}
+
+
+def _effort_fields(model: ServedModel, api: Api, effort: str) -> JSONObject:
+    if model.chat_template is not None and "reasoning_effort" not in model.chat_template:
+        raise ModelError(f"the chat template of {model.name} has no reasoning effort; leave out --reasoning-effort")
+    if api.is_ollamas:
+        return {"think": False if effort == "none" else effort}
+    if api is Api.RESPONSES:
+        return {"reasoning": {"effort": effort}}
+    to_template = {"chat_template_kwargs": {"reasoning_effort": effort}} if model.kind.renders_template else {}
+    return to_template if model.kind is LLAMACPP else {"reasoning_effort": effort, **to_template}
