@@ -37,6 +37,7 @@ FAILURES = {
     "OpenAI's moderation": error(400, "Invalid prompt", "invalid_prompt"),
     "OpenRouter's moderation": error(403, "Your input was flagged"),
     "LM Studio's full context": Act({"error": "Context size has been exceeded."}, 400),
+    "a full context behind a gateway": error(400, 'Error 500: {"message": "Context size has been exceeded."}'),
     "llama-server's full context": error(500, "Context size has been exceeded."),
     "a full context in a stream": stream(delta(content="half"), {"error": {"message": "Context size exceeded"}}),
 }

@@ -24,7 +24,7 @@ _CONTEXT = re.compile(
     r"context_length_exceeded|exceed_context_size|context (length|size|window)|prompt is too long|reduce the length"
     r"|max_model_len|maximum model length|kv cache is full|space in the kv cache"
 )
-_NAMES_A_LENGTH = re.compile(r"prompt|input|message|context_length_exceeded|\d\d\d")
+_NAMES_A_LENGTH = re.compile(r"prompt|input|messages|context_length_exceeded|\d\d")
 _CONTEXT_LENGTH = re.compile(r"(?:max_model_len=(?:max_total_tokens=)?|maximum context length is )(\d+)")
 _POLICY = re.compile(
     r"invalid_prompt|flagged|moderation|content.policy|usage polic|data_?inspection|content exists risk"
@@ -74,6 +74,8 @@ class RequestRejected(Exception):
             return False
         if self.prompt_tokens is not None:
             return self.context is not None and self.prompt_tokens < self.context
+        if "context size has been exceeded" in self._words:  # llama.cpp, also as quoted by LM Studio or a gateway
+            return True
         return _NAMES_A_LENGTH.search(self._words) is None
 
     @property
