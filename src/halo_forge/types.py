@@ -281,6 +281,8 @@ class Problem:
         checker: judges the output of each case, instead of `comparison`.
         interactor: talks to the program in each case. A `checker` then judges what the interactor wrote (testlib).
         submissions: programs with published verdicts.
+        stop_at_first_failure: whether the tests after one that failed are left out, for all-or-nothing rewards. They
+            count as not passed.
         texts: the texts of the data set from which `prompt` was made, for the prompts of other harnesses.
     """
 
@@ -307,6 +309,7 @@ class Problem:
     limit_per_test: bool = False
     texts: Mapping[str, str] = field(default_factory=dict, hash=False)
     in_process: bool = False
+    stop_at_first_failure: bool = False
     checker: Checker | None = None
     interactor: Checker | None = None
     submissions: tuple[Submission, ...] = ()
@@ -351,7 +354,7 @@ class Problem:
             **_unless(Framework.ASSERTS, framework=self.framework),
             **_unless(False, prompt_is_code=self.prompt_is_code, limit_per_test=self.limit_per_test),
             **_unless((), stop=self.stop),
-            **_unless(False, in_process=self.in_process),
+            **_unless(False, in_process=self.in_process, stop_at_first_failure=self.stop_at_first_failure),
         }
         return hashlib.sha256(json.dumps(content, sort_keys=True, ensure_ascii=True).encode()).hexdigest()[:16]
 

@@ -273,3 +273,25 @@ def test_tests_in_one_process_reach_the_solution(judges: Judges, framework: Fram
 def test_a_pass_in_one_process_needs_a_report_of_all_tests(judges: Judges, code: str) -> None:
     found = verdict(judges, code, PATCHES, framework=Framework.UNITTEST, in_process=True)
     assert found.outcome in FAILURES, found.detail
+
+
+THREE_TESTS = "import unittest\nclass Tests(unittest.TestCase):\n" + "".join(
+    f"    def test_{n}(self): assert f({n}) == {n}\n" for n in range(3)
+)
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        {"tests": "assert f(0) == 0\nassert f(1) == 1\nassert f(2) == 2"},
+        {"tests": THREE_TESTS},
+        {"tests": THREE_TESTS, "in_process": True},
+        {"tests": THREE_TESTS, "framework": Framework.PYTEST},
+        {"tests": None, "cases": tuple(Case(str(n), str(n)) for n in range(3))},
+    ],
+)
+def test_stopping_at_the_first_failure_changes_only_the_count(judges: Judges, keys: dict[str, Any]) -> None:
+    code = "def f(n): return n & 2\nif __name__ == '__main__': print(f(int(input())))"
+    whole, stopped = (verdict(judges, code, **keys, stop_at_first_failure=stop) for stop in (False, True))
+    assert (whole.outcome, whole.detail) == (stopped.outcome, stopped.detail)
+    assert [(found.tests_passed, found.tests_total) for found in (whole, stopped)] == [(2, 3), (1, 3)]

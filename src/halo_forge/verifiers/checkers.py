@@ -186,6 +186,7 @@ def run_cases(
     """The verdict on a program that compiled. It names the first case that failed.
 
     The cases are run in order until one hits a time limit, because the remaining cases would probably hit it too.
+    With `Problem.stop_at_first_failure`, any failure ends them.
     """
     if problem.checker is not None or problem.interactor is not None:
         raise JudgeError("this verifier runs no checkers and no interactors")
@@ -206,7 +207,7 @@ def run_cases(
             outcome, detail = failed
             detail = f"case {number} of {total}: {detail}" if total > 1 else detail
             failed_case, stdout = number, truncate(execution.stdout[:_MAX_BYTES].decode(errors="replace"))
-        if failed[0] is Outcome.TIME_LIMIT:
+        if failed[0] is Outcome.TIME_LIMIT or problem.stop_at_first_failure:
             break
     return verdict.build(
         outcome, compiled=True, detail=detail, cpu_s=cpu_s, passed=passed, total=total, case=failed_case, stdout=stdout

@@ -161,6 +161,7 @@ class PythonVerifier:
                 suite = self._compiled_inside(*parts)
         word = secrets.token_hex(16) if problem.in_process else None
         payload = {**suite_fields(*parts), "code": code, "form": form, "framework": framework, "word": word}
+        payload["stop_at_first_failure"] = problem.stop_at_first_failure
         modules = self._pytest() if framework is Framework.PYTEST else suite
         limits = self._limits(problem, f"{code}{problem.tests}")
         is_forked = bool(suite) and not problem.in_process  # forks lack the modules for the others

@@ -10,6 +10,7 @@ equal everything. `judging` has neither weakness.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sys
 import unittest
@@ -17,6 +18,7 @@ import unittest
 from .candidate import exit_process
 from .judging import load_suite, read_payload
 from .names import SOLUTION_MODULE
+from .peer import OtherSideGone
 from .record import Record, solution_failure
 from .source import SOLUTION_FILE, UNPARSABLE, compile_solution, encode_prelude
 from .suite import FIXTURES, AssertionSuite
@@ -107,7 +109,8 @@ def _test(suite: Suite, record: Record, *, is_used: bool) -> None:
     try:
         suite.test(record)
     except BaseException as error:
-        record.fail(error)
+        with contextlib.suppress(OtherSideGone):
+            record.fail(error)
     record.tester.was_used = is_used
 
 

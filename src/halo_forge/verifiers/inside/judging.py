@@ -120,7 +120,7 @@ def load_suite(payload: dict[str, Any], attachment: bytes, record: Record, modul
     except Exception as error:
         record.fail_problem(exception_text(error))
         return None
-    record.tests = payload["tests"]
+    record.tests, record.stops_at_failure = payload["tests"], payload["stop_at_first_failure"]
     return suite
 
 

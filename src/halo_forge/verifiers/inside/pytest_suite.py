@@ -107,8 +107,8 @@ class _Plugin:
         if report.when == "teardown":
             self._ended.add(report.nodeid)
             self._report_count()
-        if self._record.tester.gone is not None:
-            self._session.shouldstop = "the solution is gone"
+        if self._record.is_over:
+            self._session.shouldstop = "the verdict is known"
 
     def pytest_keyboard_interrupt(self, excinfo: pytest.ExceptionInfo[BaseException]) -> None:
         self._record.fail(excinfo.value)

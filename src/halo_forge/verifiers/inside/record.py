@@ -36,6 +36,7 @@ class Record:
         tests: the source of the suite, from which failures quote lines.
         outcome: the outcome of the first failure; ``None`` while there is none.
         allows_skips: whether a test may be skipped. Otherwise the solution has caused it, and the test has failed.
+        stops_at_failure: whether the first failure ends the tests.
     """
 
     def __init__(self, tester: Tester | LocalSolution, fd: int, word: str | None = None) -> None:
@@ -44,11 +45,17 @@ class Record:
         self._fd, self._word = fd, word
         self._write, self._overwrite = os.write, os.pwrite  # tests may patch the module
         self.allows_skips = True
+        self.stops_at_failure = False
         self.tests = ""
         self.outcome: str | None = None
         self._detail = ""
         self._by_end = False  # the first failure is that the solution's process ended
         os.write(fd, _NO_COUNT)
+
+    @property
+    def is_over(self) -> bool:
+        """Whether there is no point in running further tests."""
+        return self.tester.gone is not None or (self.stops_at_failure and self.outcome is not None)
 
     def write(self, result: dict[str, Any]) -> None:
         """Add a line."""
@@ -66,12 +73,12 @@ class Record:
         """Record that a test, or the whole suite, ended with an exception.
 
         Raises:
-            OtherSideGone: the solution's process is gone, so there is no point in going on.
+            OtherSideGone: `is_over` holds.
         """
         if self.outcome is None:
             outcome, detail = self._classify(error)
             self.fail_with(outcome, f"{test}: {detail}" if test else detail)
-        if self.tester.gone is not None:  # formatting the error may have ended the process
+        if self.is_over:  # formatting the error may have ended the process
             raise OtherSideGone(self.tester.gone)
 
     def fail_with(self, outcome: str, detail: str) -> None:
