@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 import pytest
@@ -95,6 +96,22 @@ def test_standard_input_has_a_size_and_can_be_mapped_and_read_again(box: Box) ->
 def test_standard_input_can_not_be_changed(box: Box) -> None:
     script = "echo a >&0; echo b >>/dev/stdin; echo c 1<>/dev/stdin; truncate -s 1 /dev/stdin; cat"
     assert box.sh(script, stdin=b"input").stdout == b"input"
+
+
+def test_two_commands_talk_through_crossed_pipes(box: Box) -> None:
+    def run(script: str, streams: tuple[int, int]) -> Execution:
+        try:
+            return box.sh(script, streams=streams)
+        finally:
+            for fd in streams:
+                os.close(fd)
+
+    questions, answers = os.pipe(), os.pipe()
+    with ThreadPoolExecutor(2) as pool:
+        asks = pool.submit(run, "echo 20; read n; echo $n >&2", (answers[0], questions[1]))
+        doubles = pool.submit(run, "while read n; do echo $((2 * n)) >/dev/stdout; done", (questions[0], answers[1]))
+    assert (asks.result().stdout, asks.result().stderr) == (b"", b"40\n")
+    assert (doubles.result().exit_code, doubles.result().killed_by) == (0, None)  # it saw the end of its input
 
 
 def test_input_that_is_never_read(box: Box) -> None:

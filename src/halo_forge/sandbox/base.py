@@ -146,6 +146,8 @@ class Command:
             the time it takes differs. Files that the zygote was started with are not in the fork.
         uses_server: whether the zygote's server takes part. The server receives the file descriptors that `argv` names.
         niceness: scheduling priority, see nice(1). The niceness of halo-forge itself applies if it is higher.
+        streams: the reading end of one pipe and the writing end of another, which become standard input and output in
+            place of `stdin` and `Execution.stdout`. The caller closes them after the run.
     """
 
     argv: tuple[str, ...]
@@ -159,6 +161,12 @@ class Command:
     zygote: Zygote | None = None
     uses_server: bool = False
     niceness: int = 0
+    streams: tuple[int, int] | None = None
+
+    @property
+    def input(self) -> bytes | tuple[int, int]:
+        """`streams` if there are any, otherwise `stdin`."""
+        return self.stdin if self.streams is None else self.streams
 
 
 class Sandbox(Protocol):

@@ -121,7 +121,7 @@ class BubblewrapSandbox:
                 argv, fds.inherited, {MARK: self._guard.mark}, niceness=command.niceness, status_output=status_output,
                 parse_root=lambda output: _reported("child-pid", output),
             )  # fmt: skip
-            execution = supervise(bwrap, command.limits, command.stdin, self._cancel, uid)
+            execution = supervise(bwrap, command.limits, command.input, self._cancel, uid)
             exit_code = _reported("exit-code", status_output.content)
             if execution.killed_by is None and exit_code is None:
                 raise JudgeError(
@@ -154,7 +154,7 @@ class BubblewrapSandbox:
             except OSError as error:
                 raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             fork = ForkedProcess(zygote, command, kind, fds)
-            execution = supervise(fork, command.limits, command.stdin, self._cancel, zygote.uid)
+            execution = supervise(fork, command.limits, command.input, self._cancel, zygote.uid)
             if not zygote.can_isolate:
                 # Once it has worked, the cause is this command or a passing shortage, and other commands stay fast.
                 failure = ZygoteFailed if self._has_isolated_a_fork else NoZygotes

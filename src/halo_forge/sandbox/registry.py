@@ -130,7 +130,8 @@ class FairSandbox:
     def run(self, command: Command) -> Execution:
         """Run `command`; see `Sandbox.run`."""
         niceness = self._niceness
-        with self._lock.shared():
+        # A command with streams talks to another one, so it can neither be held back nor be repeated by itself.
+        with self._lock.shared() if command.streams is None else contextlib.nullcontext():
             execution = self._inner.run(replace(command, niceness=niceness) if niceness else command)
         if not niceness:  # at lower priority, waiting is intended
             self._times.append((execution.wall_s, execution.kept_waiting_s))
@@ -138,6 +139,7 @@ class FairSandbox:
             self._waited_s += execution.kept_waiting_s
         if (
             execution.killed_by is not KilledBy.WALL
+            or command.streams is not None
             or execution.cpu_s >= _MAX_CPU_SHARE_FOR_RERUN * command.limits.cpu_s
             or execution.kept_waiting_s < _MIN_WAITING_SHARE_FOR_RERUN * execution.wall_s
         ):

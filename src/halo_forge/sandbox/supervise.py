@@ -29,12 +29,13 @@ _MAX_STARVED = 30.0  # times the wall limit; enough to use all CPU time at the l
 
 
 def supervise(
-    process: SpawnedProcess | ForkedProcess, limits: ResourceLimits, stdin: bytes,
+    process: SpawnedProcess | ForkedProcess, limits: ResourceLimits, stdin: bytes | tuple[int, int],
     cancel: threading.Event | None = None, uid: int | None = None,
 ) -> Execution:  # fmt: skip
     """Run a process until it ends or reaches a limit, then kill and reap its whole process tree.
 
     Args:
+        stdin: see `Command.input`.
         cancel: once set, all processes are killed at the next measurement.
         uid: the owner of the output pipes, if it is not the user of this process. Only the owner can open them by
             name, for example as ``/dev/stdout``.
@@ -89,18 +90,23 @@ class _Supervisor:
     """The state of one supervised run."""
 
     def __init__(
-        self, process: SpawnedProcess | ForkedProcess, limits: ResourceLimits, stdin: bytes, uid: int | None,
-        stack: contextlib.ExitStack,
+        self, process: SpawnedProcess | ForkedProcess, limits: ResourceLimits, stdin: bytes | tuple[int, int],
+        uid: int | None, stack: contextlib.ExitStack,
     ) -> None:  # fmt: skip
         self.process = process
         self.limits = limits
         with contextlib.ExitStack() as child_ends:  # the process has its own copies
-            child_in = input_file(stdin, child_ends)
             stdout, child_out = pipe(stack, child_ends)
             stderr, child_err = pipe(stack, child_ends)
             if uid is not None:
                 for fd in (child_out, child_err):
                     os.fchown(fd, uid, uid)
+            if isinstance(stdin, bytes):
+                child_in = input_file(stdin, child_ends)
+            else:
+                child_in, child_out = stdin
+                for fd in stdin:
+                    os.fchmod(fd, 0o666)  # the two ends of a pipe have one owner, and may go to two users
             self.started = time.monotonic()
             process.start((child_in, child_out, child_err), stack)
         self.session_is_nice = False

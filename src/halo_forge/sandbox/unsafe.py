@@ -70,7 +70,7 @@ class UnsafeSandbox:
             process = SpawnedProcess(
                 [*self._start, *prlimit_command(limits), *fds.argv()], fds.inherited, env, home, command.niceness
             )
-            execution = supervise(process, command.limits, command.stdin, self._cancel)
+            execution = supervise(process, command.limits, command.input, self._cancel)
             if execution.killed_by is not None:
                 return replace(execution, result=fds.result())
             number = -process.status if process.status < 0 else None

@@ -70,7 +70,7 @@ fast = memoize(slow)
 assert fast(3) == 9
 assert fast(3) == 9
 assert calls == [3]
-assert safely(lambda: 1 // 0) == "integer division or modulo by zero"
+assert safely(lambda: 1 / 0) == "division by zero"
 assert safely(lambda: "fine") == "fine"
 assert cast("5", int) == 5
 assert cast([1, 1], set) == {1}
