@@ -10,7 +10,6 @@ PIP := $(BIN)/python -m pip --disable-pip-version-check
 
 # Small enough for a first table within three minutes on two busy cores, installation included.
 demo: $(VENV)/installed
-	@$(BIN)/python tests/weights.py
 	$(BIN)/halo-forge benchmark run --model smollm2-135m --prompts composed --limit 8 --samples 2 --k 1,2 \
 		--max-tokens 96 --output results/first.json
 	@echo

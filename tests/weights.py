@@ -1,7 +1,7 @@
-"""Have the built-in model's weights in the cache, before tests or a demo need them.
+"""Have the built-in model's weights in the cache, before tests need them.
 
-They come from the hub, as a user's do. A machine that tests halo-forge may reach PyPI alone: there, the same file is
-taken out of a package that has it.
+They come from the hub, as a user's do. Tests pin the texts of this very file, so its fallback will not do: where the
+hub lacks it, the same file is taken out of a package that has it.
 """
 
 from __future__ import annotations

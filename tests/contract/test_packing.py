@@ -31,8 +31,10 @@ import torch
 import transformers
 
 from fidelity import Reference, problems
-from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf
+from halo_forge.models.directories import Checkpoint
+from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf, write_known_model
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.transformers.load import read_config
 from packable import MODELS, random_model
 from small_gguf import WORDS, Reader
 
@@ -216,3 +218,17 @@ def test_types_that_are_not_written(tmp_path: Path) -> None:
     assert tuple(FILE_TYPES) == ("f32", "f16", "bf16", "q8_0")
     with pytest.raises(ModelError, match=r"'q4_k_m' is none of f32, .*convert_hf_to_gguf\.py"):
         export_gguf(tmp_path, tmp_path / "model.gguf", "q4_k_m")
+
+
+def test_a_built_in_model_is_written_the_same_without_transformers(small_directory: Path, tmp_path: Path) -> None:
+    short_model("llama", small_directory, tmp_path).to(torch.bfloat16).save_pretrained(tmp_path)
+    for name, added in (
+        ("config.json", {"rope_theta": read_config(Checkpoint(tmp_path)).rope_parameters["rope_theta"]}),
+        ("tokenizer_config.json", {"chat_template": (small_directory / "chat_template.jinja").read_text()}),
+    ):
+        values = json.loads((tmp_path / name).read_text()) | added
+        values.pop("rope_parameters", None)  # the files of the built-in model are older
+        (tmp_path / name).write_text(json.dumps(values))
+    export_gguf(tmp_path, tmp_path / "with.gguf", "q8_0")
+    write_known_model(tmp_path, tmp_path / "without.gguf", "q8_0")
+    assert (tmp_path / "without.gguf").read_bytes() == (tmp_path / "with.gguf").read_bytes()

@@ -13,7 +13,10 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import Cancelled, ModelError
-from halo_forge.models.built_in import BuiltInModel, cache_directory, cached, fetch
+from halo_forge.models.built_in import MODELS, BuiltInModel, cache_directory, cached, fetch
+from halo_forge.models.registry import find_model
+from halo_forge.runs.events import Event
+from halo_forge.runs.inputs import fetched
 from loopback_hub import REVISION, hub_with
 
 WEIGHTS = bytes(range(256)) * 4096
@@ -66,6 +69,22 @@ def test_a_hub_without_them_is_named_in_one_line_with_what_to_do() -> None:
         fetch(replace(MODEL, file="other.gguf"), quiet)
     assert "\n" not in str(caught.value)
     assert f"put other.gguf of org/tiny into {cache_directory()}" in str(caught.value)
+
+
+def test_a_model_that_the_hub_lacks_has_a_fallback_with_a_name_of_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
+    lacking = replace(MODEL, name="first", file="other.gguf", fallback="tiny")
+    monkeypatch.setitem(MODELS, "first", lacking)
+    monkeypatch.setitem(MODELS, "tiny", replace(MODEL, file="third.gguf"))
+    events: list[Event] = []
+    with pytest.raises(ModelError, match=r"^first could not be fetched"):
+        fetched(find_model("first"), events.append, threading.Event())
+    monkeypatch.setitem(MODELS, "tiny", MODEL)
+    source = fetched(find_model("first"), events.append, threading.Event())
+    assert (source.name, source.path) == ("tiny", cached(MODEL))
+    assert "taken instead: tiny" in str(events[-1])
+    assert find_model("first").name == "tiny"
+    (cache_directory() / lacking.file).write_bytes(WEIGHTS)
+    assert find_model("first").name == "first"
 
 
 def test_a_cache_that_cannot_be_written_is_named(tmp_path: Path) -> None:

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from halo_forge.errors import EngineUnfit, ModelError, did_you_mean, pip_install
 from halo_forge.models.base import OFF, Sampler, SamplingSettings, gc_paused, is_url, wait_briefly
-from halo_forge.models.built_in import MODELS, BuiltInModel
+from halo_forge.models.built_in import MODELS, BuiltInModel, cached
 from halo_forge.models.directories import is_hub_id, model_directory, models_in, short_name
 from halo_forge.models.openai.address import EXAMPLE, Address, api_key, parse_addresses
 
@@ -265,9 +265,18 @@ def _has_gpu() -> bool:
     return bool(torch.cuda.is_available())
 
 
+def _built_in(model: BuiltInModel) -> ModelSource:
+    """A built-in model, or its fallback if only that is in the cache: a run that began with it has to go on with it."""
+    why = "a GGUF file that is built in"
+    if model.fallback is not None and cached(model) is None and cached(MODELS[model.fallback]) is not None:
+        why = f"{model.fallback} stands in for {model.name}, which `halo-forge models pull {model.name}` fetches"
+        model = MODELS[model.fallback]
+    return ModelSource(model.name, "llamacpp", built_in=model, why=why)
+
+
 def _local_or_hub_model(model: str) -> ModelSource:
     if model in MODELS:
-        return ModelSource(model, "llamacpp", built_in=MODELS[model], why="a GGUF file that is built in")
+        return _built_in(MODELS[model])
     if model.startswith("scripted:"):
         path = Path(model.removeprefix("scripted:"))
         return ModelSource(path.stem, "scripted", path, why="a file of answers")

@@ -18,7 +18,7 @@ from halo_forge.runs import identity
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.early_warning import warning_of_cut_thinking
 from halo_forge.runs.events import Listener, Note
-from halo_forge.runs.inputs import ChosenProblems, load_few_shot, pulled
+from halo_forge.runs.inputs import ChosenProblems, fetched, load_few_shot
 from halo_forge.runs.judging import Judging, Work
 from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.pipeline import generate_missing, with_unjudgeable
@@ -72,9 +72,8 @@ class FromModel:
     @contextlib.contextmanager
     def open(self) -> Iterator[None]:
         """Load the model, and free it when the context ends."""
-        spec, source, problems = self._spec, self._source, self._chosen.problems.problems
-        if source.built_in is not None:
-            source = replace(source, path=pulled(source.built_in, self._listener, self._cancel))
+        spec, problems = self._spec, self._chosen.problems.problems
+        source = fetched(self._source, self._listener, self._cancel)
         if spec.sampling == "model":
             self._sampling = with_model_sampling(source, self._sampling, spec.chosen_sampling())
             self._listener(Note(described(self._sampling)))

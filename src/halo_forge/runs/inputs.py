@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import threading
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.errors import ModelError, ProblemFileError, UserError
 from halo_forge.models.base import FewShot
-from halo_forge.models.built_in import BuiltInModel, cached, fetch
+from halo_forge.models.built_in import MODELS, BuiltInModel, cached, fetch
 from halo_forge.models.registry import ModelSource
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.files import Source, open_file, read_text
@@ -81,6 +81,27 @@ def pulled(model: BuiltInModel, listener: Listener, cancel: threading.Event) -> 
         return fetch(model, report, cancel)
 
 
+def fetched(source: ModelSource, listener: Listener, cancel: threading.Event) -> ModelSource:
+    """`source` with the file of its built-in model, or with its fallback if that file cannot be downloaded."""
+    model = source.built_in
+    if model is None:
+        return source
+    try:
+        return replace(source, path=pulled(model, listener, cancel))
+    except ModelError as error:
+        if model.fallback is None:
+            raise
+        other = MODELS[model.fallback]
+        try:
+            path = pulled(other, listener, cancel)
+        except ModelError:
+            raise error from None
+    listener(
+        Note(f"note: {model.name} could not be fetched; taken instead: {other.name}, made from {other.repository}")
+    )
+    return replace(source, name=other.name if source.name == model.name else source.name, built_in=other, path=path)
+
+
 def load_few_shot(spec: RunSpec, problems: ProblemSet, listener: Listener) -> FewShot | None:
     """The few-shot examples for `problems`; ``None`` for none. Problems without a solution are no examples."""
     if spec.few_shot is None or spec.n_few_shot is None:
@@ -119,6 +140,6 @@ def trainable(source: ModelSource, listener: Listener, cancel: threading.Event) 
         raise ModelError(f"{source.name} has no weights here that could be trained; name a directory or a hub's model")
     if source.hub_id is not None:
         return fetch(source.hub_id)
-    path = pulled(source.built_in, listener, cancel) if source.built_in is not None else source.path
+    path = fetched(source, listener, cancel).path
     assert path is not None
     return path if path.is_dir() else dequantized(path)

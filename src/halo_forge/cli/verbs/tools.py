@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated
 
 import typer
@@ -82,7 +82,7 @@ def list_models() -> None:
     for name, model in MODELS.items():
         path = cached(model)
         where = f"not fetched yet (halo-forge models pull {name})" if path is None else str(path)
-        table.add_row(name, f"{model.size_bytes / 1e6:.0f} MB", where)
+        table.add_row(name, f"{(model.size_bytes if path is None else path.stat().st_size) / 1e6:.0f} MB", where)
     for found in hub.cached():
         table.add_row(found.hub_id, f"{found.size_bytes / 1e6:.0f} MB", str(found.path))
     out().print(table)
@@ -101,7 +101,7 @@ def pull(name: Annotated[str, typer.Argument(metavar="MODEL", help="A built-in o
     from halo_forge.models.built_in import MODELS
     from halo_forge.models.registry import find_model
     from halo_forge.report.progress import Display
-    from halo_forge.runs.inputs import pulled
+    from halo_forge.runs.inputs import fetched
 
     source = find_model(name)
     if source.hub_id is not None:
@@ -110,7 +110,7 @@ def pull(name: Annotated[str, typer.Argument(metavar="MODEL", help="A built-in o
     if source.built_in is None:
         raise UserError(f"'{name}' is here or at a server; only {', '.join(MODELS)} and hub ids are fetched")
     with stoppable() as cancel, Display(err()) as display:
-        path = pulled(source.built_in, display, cancel)
+        path = fetched(replace(source, name=name, built_in=MODELS[name]), display, cancel).path
     out().print(str(path), soft_wrap=True)
 
 

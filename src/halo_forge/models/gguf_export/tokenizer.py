@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -28,17 +29,53 @@ _RULES: Mapping[tuple[str, ...], str] = {
 _SPECIAL = ("bos", "eos", "unk", "pad")
 
 
-def add_tokenizer(writer: Any, directory: Path, tokenizer: Any, rows: int, tokenizer_from: Path | None) -> None:
+@dataclass(frozen=True, slots=True)
+class Vocabulary:
+    """What a GGUF file needs of a tokenizer.
+
+    Attributes:
+        definition: as in ``tokenizer.json``.
+        special: the ids of those of `_SPECIAL` that it has.
+    """
+
+    definition: dict[str, Any]
+    special: Mapping[str, int]
+    adds_bos: bool
+    chat_template: str | None
+
+    @classmethod
+    def of(cls, tokenizer: Any) -> Vocabulary:
+        """From a tokenizer of transformers."""
+        special = {name: token for name in _SPECIAL if (token := getattr(tokenizer, f"{name}_token_id")) is not None}
+        template = tokenizer.chat_template
+        return cls(
+            json.loads(tokenizer.backend_tokenizer.to_str()),
+            special,
+            tokenizer("x")["input_ids"][0] == special.get("bos"),
+            template if isinstance(template, str) else None,
+        )
+
+    @classmethod
+    def read(cls, directory: Path) -> Vocabulary:
+        """Without transformers, from files that are known to say everything, and to name special tokens as texts."""
+        definition = json.loads((directory / "tokenizer.json").read_bytes())
+        config = json.loads((directory / "tokenizer_config.json").read_bytes())
+        ids = {token["content"]: token["id"] for token in definition["added_tokens"]}
+        special = {name: ids[text] for name in _SPECIAL if (text := config.get(f"{name}_token")) is not None}
+        return cls(definition, special, config.get("add_bos_token", False), config.get("chat_template"))
+
+
+def add_tokenizer(writer: Any, directory: Path, tokenizer: Vocabulary | Path, rows: int) -> None:
     """Add the tokenizer and the chat template to a `gguf.GGUFWriter`.
 
     Args:
+        tokenizer: the directory's, or a GGUF file to copy it from.
         rows: number of tokens in the model's embeddings.
-        tokenizer_from: a GGUF file to copy the tokenizer from, instead of using `tokenizer`.
     """
-    if tokenizer_from is not None:
-        _take_over(writer, directory, rows, tokenizer_from)
+    if isinstance(tokenizer, Path):
+        _take_over(writer, directory, rows, tokenizer)
         return
-    read = json.loads(tokenizer.backend_tokenizer.to_str())
+    read = tokenizer.definition
     name = _RULES.get(_rule(read))
     if read["model"]["type"] != "BPE" or name is None:
         raise ModelError(
@@ -53,12 +90,10 @@ def add_tokenizer(writer: Any, directory: Path, tokenizer: Any, rows: int, token
     merges = read["model"]["merges"]
     writer.add_token_merges([pair if isinstance(pair, str) else " ".join(pair) for pair in merges])
     writer.add_add_space_prefix(False)
-    for special in _SPECIAL:
-        if (token := getattr(tokenizer, f"{special}_token_id")) is not None:
-            getattr(writer, f"add_{special}_token_id")(token)
-    started = tokenizer("x")["input_ids"]
-    writer.add_add_bos_token(tokenizer.bos_token_id is not None and started[0] == tokenizer.bos_token_id)
-    if isinstance(tokenizer.chat_template, str):
+    for special, token in tokenizer.special.items():
+        getattr(writer, f"add_{special}_token_id")(token)
+    writer.add_add_bos_token(tokenizer.adds_bos)
+    if tokenizer.chat_template is not None:
         writer.add_chat_template(tokenizer.chat_template)
 
 

@@ -9,19 +9,21 @@ one token that ends a text; llama.cpp recognises the other usual ones by name.
 
 from __future__ import annotations
 
+import json
 import os
 import tempfile
 from collections.abc import Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import numpy as np
 
 from halo_forge.errors import ModelError, first_line
-from halo_forge.models.directories import ADAPTER_FILE, Checkpoint, short_name
-from halo_forge.models.gguf_export.tokenizer import add_tokenizer
+from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, short_name
+from halo_forge.models.gguf_export.tokenizer import Vocabulary, add_tokenizer
 from halo_forge.models.llamacpp import same_tokens
 from halo_forge.models.registry import require_packages
 
@@ -33,7 +35,8 @@ ARCHITECTURES = ("llama", "qwen2", "qwen3")
 _LLAMA3_ROPE = "llama3"
 _OUTPUT = "lm_head.weight"
 _LARGEST_F16 = 65504.0
-_PACKAGES = ("torch", "transformers", "gguf")
+_PACKAGES = ("torch", "transformers")
+_STORED_AS = {"F64": "<f8", "F32": "<f4", "F16": "<f2", "BF16": "<u2"}  # safetensors' types; numpy has no bfloat16
 _OTHERWISE = "use llama.cpp's convert_hf_to_gguf.py"
 
 
@@ -66,13 +69,20 @@ def export_gguf(directory: Path, gguf: Path, file_type: str = "f16", tokenizer_f
         raise ModelError(f"{gguf}: {error.strerror or error}; make room, or choose another place") from error
 
 
+def write_known_model(directory: Path, gguf: Path, file_type: str) -> None:
+    """Write a built-in model, without torch and transformers, whose defaults and checks it is known not to need."""
+    values = json.loads((directory / MODEL_FILE).read_bytes())
+    config = SimpleNamespace(**values, rope_parameters={"rope_theta": values["rope_theta"]})
+    _write(directory, gguf, file_type, config, Vocabulary.read(directory))
+
+
 def _write_checked(directory: Path, place: Path, file_type: str, tokenizer_from: Path | None) -> None:
     from halo_forge.models.transformers.load import read_config, read_tokenizer
 
     config, tokenizer = read_config(Checkpoint(directory)), read_tokenizer(Checkpoint(directory))
-    _check_supported(directory, config)
+    check_supported(directory, config)
     try:
-        _write(directory, place, file_type, config, tokenizer, tokenizer_from)
+        _write(directory, place, file_type, config, tokenizer_from or Vocabulary.of(tokenizer))
     except (ModelError, OSError):
         raise
     except Exception as error:  # two libraries may raise anything
@@ -81,7 +91,7 @@ def _write_checked(directory: Path, place: Path, file_type: str, tokenizer_from:
         raise ModelError(f"{directory}: llama.cpp reads its tokenizer otherwise; {_OTHERWISE}")
 
 
-def _check_supported(directory: Path, config: Any) -> None:
+def check_supported(directory: Path, config: Any) -> None:
     """Raise `ModelError` for models that would be written wrongly without an error."""
     if config.model_type not in ARCHITECTURES:
         raise ModelError(
@@ -100,17 +110,15 @@ def _check_supported(directory: Path, config: Any) -> None:
         raise ModelError(f"{directory} cannot be written as GGUF here: {reason}; {_OTHERWISE}")
 
 
-def _write(
-    directory: Path, place: Path, file_type: str, config: Any, tokenizer: Any, tokenizer_from: Path | None
-) -> None:
+def _write(directory: Path, place: Path, file_type: str, config: Any, tokenizer: Vocabulary | Path) -> None:
     import gguf
 
     tensors, factors = _tensors(directory, file_type, config), _rope_factors(config)
     with closing(gguf.GGUFWriter(place, config.model_type)) as writer:
         _add_settings(writer, directory, file_type, config)
-        add_tokenizer(writer, directory, tokenizer, config.vocab_size, tokenizer_from)
+        add_tokenizer(writer, directory, tokenizer, config.vocab_size)
         for tensor in tensors:
-            _add_tensor_info(writer, tensor.name, tensor.shape, tensor.type)
+            _add_tensor_info(writer, tensor.name, tensor.stored.shape, tensor.type)
         if factors is not None:
             _add_tensor_info(writer, "rope_freqs.weight", factors.shape, gguf.GGMLQuantizationType.F32)
         writer.write_header_to_file()
@@ -164,16 +172,15 @@ class _Tensor:
     type: Any  # in the GGUF file
     file: Path
     key: str  # its name in `file`
-    shape: tuple[int, ...]  # rows and columns, or only the length of a vector
+    stored: Any  # a `gguf.utility.LocalTensor`; its shape is rows and columns, or only the length of a vector
     heads: int  # number of attention heads whose rows have to be reordered; 0 keeps the order
 
     def read(self) -> Array:
         """The values in float32, in llama.cpp's order of rows."""
-        import torch
-        from safetensors import safe_open
-
-        with safe_open(self.file, framework="pt") as opened:
-            values: Array = opened.get_tensor(self.key).to(torch.float32).numpy()
+        values: Array = self.stored.mmap_bytes().view(_STORED_AS[self.stored.dtype]).reshape(self.stored.shape)
+        if self.stored.dtype == "BF16":  # the upper half of a float32
+            values = (values.astype(np.uint32) << 16).view(np.float32)
+        values = np.array(values, dtype=np.float32)
         largest = float(np.abs(values).max(initial=0))
         if not np.isfinite(largest):
             raise ModelError(f"{self.file}: {self.key} holds infinite numbers or NaN; train again from a sound model")
@@ -188,7 +195,7 @@ class _Tensor:
 
 def _tensors(directory: Path, file_type: str, config: Any) -> list[_Tensor]:
     import gguf
-    from safetensors import safe_open
+    from gguf.utility import SafetensorsLocal
 
     architectures = {name: number for number, name in gguf.MODEL_ARCH_NAMES.items()}
     names = gguf.get_tensor_name_map(architectures[config.model_type], config.num_hidden_layers)
@@ -197,9 +204,7 @@ def _tensors(directory: Path, file_type: str, config: Any) -> list[_Tensor]:
     reordered = {".q_proj.": config.num_attention_heads, ".k_proj.": config.num_key_value_heads}
     found = []
     for file in sorted(directory.glob("*.safetensors")):
-        with safe_open(file, framework="pt") as opened:
-            shapes = {key: tuple(opened.get_slice(key).get_shape()) for key in opened.keys()}  # noqa: SIM118  # no dict
-        for key, shape in shapes.items():
+        for key, stored in SafetensorsLocal(file).tensors.items():
             if key == _OUTPUT and config.tie_word_embeddings:
                 continue  # llama.cpp uses the embeddings instead
             name = names.get_name(key, try_suffixes=(".weight", ".bias"))
@@ -207,11 +212,15 @@ def _tensors(directory: Path, file_type: str, config: Any) -> list[_Tensor]:
                 raise ModelError(
                     f"{file}: a GGUF file of a {config.model_type} model has no place for the tensor {key}"
                 )
+            if stored.dtype not in _STORED_AS:
+                raise ModelError(f"{file}: {key} is stored as {stored.dtype}; give the weights before quantisation")
             heads = next((heads for part, heads in reordered.items() if part in key), 0)
-            kind = wanted if shape[-1] % block == 0 else gguf.GGMLQuantizationType.F16  # as llama.cpp's converter does
-            if len(shape) == 1:
+            kind = (
+                wanted if stored.shape[-1] % block == 0 else gguf.GGMLQuantizationType.F16
+            )  # as llama.cpp's converter does
+            if len(stored.shape) == 1:
                 kind = gguf.GGMLQuantizationType.F32
-            found.append(_Tensor(name, kind, file, key, shape, heads if config.model_type == "llama" else 0))
+            found.append(_Tensor(name, kind, file, key, stored, heads if config.model_type == "llama" else 0))
     if not found or not (config.tie_word_embeddings or any(tensor.key == _OUTPUT for tensor in found)):
         raise ModelError(f"{directory} has no {_OUTPUT if found else 'safetensors'}; copy the whole directory")
     return found
