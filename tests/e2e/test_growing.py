@@ -142,7 +142,7 @@ def test_another_compiler_judges_the_stored_texts_again(old: CommandLine) -> Non
     command = (*RUN, "--samples", "3", "--output", "run.json")
     refused = old(*command)
     assert refused.status == 2
-    assert "judged in another way (tools.python" in refused.complaint
+    assert "judged with other settings (tools.python" in refused.complaint
     _, _, typed = refused.complaint.partition("which costs no token: ")
     assert result(old, "run", old.shell(typed))["outcomes"] == ONE_OF_THREE
     assert {key: line["text"] for key, line in before.items()}.items() <= {

@@ -215,7 +215,7 @@ def test_another_identity_is_refused_with_every_difference(output: Path) -> None
     with pytest.raises(StoreError) as caught:
         RunStore.open(output, other)
     assert str(caught.value) == (
-        f"{output.parent / 'x.run.json'} is of another run "
+        f"{output.parent / 'x.run.json'} belongs to a run with other settings "
         "(sampling.temperature: 0.7 there, 0.2 now; sampling.seed: 0 there, absent now; "
         "limits: [1, 2] there, [1, 3] now; sampling.top_p: absent there, 1 now); "
         "start over with --fresh, which keeps that one aside, or choose another --output"
@@ -249,7 +249,7 @@ def test_what_is_the_same_identity(output: Path, there: dict[str, object], now: 
     if same:
         RunStore.open(output, now).close()
     else:
-        with pytest.raises(StoreError, match="another run"):
+        with pytest.raises(StoreError, match="other settings"):
             RunStore.open(output, now)
 
 
@@ -260,7 +260,7 @@ def test_files_without_an_identity_are_of_another_run(output: Path, name: str, l
     if lock_left:
         (output.parent / "x.run.json").touch()
     before = files_in(output.parent)
-    with pytest.raises(StoreError, match=r"of another run .*--fresh.*--output"):
+    with pytest.raises(StoreError, match=r"of an unknown run .*--fresh.*--output"):
         RunStore.open(output, IDENTITY)
     assert files_in(output.parent) == before
 

@@ -103,7 +103,7 @@ def _run(options: FullOptions, parts: Split) -> int:
                 base, SamplingSettings(system_prompt=options.system_prompt, prompt_style=options.prompt_style)
             )
 
-        runner = Runner(plan, cancel, progress, trainer, display)
+        runner = Runner(plan, cancel, progress, trainer, display, rejudges_earlier=place.corrected.exists())
         cycles = Cycles(plan, place, runner, {p.id: p for p in parts.train}, words)
         try:
             summary = run(cycles, resumed)

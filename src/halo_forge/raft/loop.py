@@ -48,13 +48,12 @@ class Cycles:
         here = self.place.cycle(number)
         if completion.is_complete(here.root):
             completion.verify(here.root)
+            if self.runner.rejudges_earlier:
+                self._draw(number)  # later cycles train on these samples too
             return
         here.root.mkdir(parents=True, exist_ok=True)
         self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: drawing samples")
-        self.runner.sample(
-            self.parent(number), self.plan.trained_on, self.place.ids("train"), self.plan.drawn,
-            self.plan.seed_of(number), here.samples, partly=True,
-        )  # fmt: skip
+        self._draw(number)
         self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: training")
         if not here.selection.exists():
 
@@ -63,6 +62,11 @@ class Cycles:
 
             self._keep(here, select(self.candidates(number), program, self.plan.rules))
         self._train(here, number, self.trained_from(number), self.plan.training)
+
+    def _draw(self, number: int) -> None:
+        plan, output = self.plan, self.place.cycle(number).samples
+        model, ids = self.parent(number), self.place.ids("train")
+        self.runner.sample(model, plan.trained_on, ids, plan.drawn, plan.seed_of(number), output, partly=True)
 
     def run_sham(self, chosen: int) -> None:
         """Train the sham model: like cycle `chosen`, but on random samples of the base model, whatever their verdicts.

@@ -22,6 +22,7 @@ from halo_forge.raft.plan import CyclePaths, Plan, Sampling
 from halo_forge.raft.training import ADAPTER, FIGURES, FINAL_MODEL, Job, Step, TrainSettings
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.events import Listener
+from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.identity import read_identity
@@ -120,13 +121,18 @@ _KS = (1, 5, 8, 10)
 
 @dataclass(frozen=True, slots=True)
 class Runner:
-    """Runs phases, with what they all need."""
+    """Runs phases, with what they all need.
+
+    Attributes:
+        rejudges_earlier: whether the texts that an earlier version stored are judged again.
+    """
 
     plan: Plan
     cancel: threading.Event
     progress: Progress
     trainer: Trainer
     listener: Listener
+    rejudges_earlier: bool = False
 
     def sample(
         self, model: Path, prompts: str, ids: Path, how: Sampling, seed: int, output: Path, *, partly: bool = False,
@@ -140,12 +146,16 @@ class Runner:
             PhaseFailed: samples are missing or not judged; `listener` was told why.
             Cancelled: the run was stopped.
         """
+        begun = read_identity(RunFiles.of(output))
+        rejudge = self.rejudges_earlier and begun is not None and begun.get("format") != FORMAT
+        if rejudge:
+            output.unlink(missing_ok=True)  # or it would pass for complete, if this is stopped
         if is_complete(output, partly=partly):
             return
         spec = RunSpec(
             **self.plan.settings.given(),
             model=model,
-            model_name=self._name(model, output),
+            model_name=self._name(model, begun),
             prompts=prompts,
             only=ids,
             samples=how.samples,
@@ -153,6 +163,7 @@ class Runner:
             temperature=how.temperature,
             seed=seed,
             output=output,
+            rejudge=rejudge,
         )
         try:
             result = execute_in_child(spec, self.listener, self.cancel)
@@ -161,14 +172,13 @@ class Runner:
         if result.missing or (result.unscored and not partly):
             raise PhaseFailed(f"{output} is not complete")
 
-    def _name(self, model: Path, output: Path) -> str | None:
+    def _name(self, model: Path, begun: JSONObject | None) -> str | None:
         """The name of the base model in results, because its directory may be named after a hash.
 
         A run that was started before keeps its name.
         """
         if model != self.plan.base:
             return None
-        begun = read_identity(RunFiles.of(output))
         return find_model(self.plan.model).name if begun is None else str(begun["model"]["name"])
 
 

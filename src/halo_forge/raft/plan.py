@@ -22,6 +22,7 @@ from halo_forge.store.lines import decode_line, encode_document, encode_line, re
 from halo_forge.types import JSONObject
 
 PLAN = "plan.json"
+_PARTS = ("train", "dev", "test")
 _CHANGEABLE = ("training", "rules", "processes", "control", "cycles")
 _IRRELEVANT = ("workers", "cluster", "hardware_metrics")  # of `Plan.settings`
 _FLAGS = {
@@ -136,6 +137,7 @@ class RunPaths:
     summary = property(lambda self: self.root / "summary.json")
     sham_result = property(lambda self: self.root / "sham.json")
     sessions = property(lambda self: self.root / "sessions.jsonl")
+    corrected = property(lambda self: self.root / "problems-corrected")  # see `_with_corrected_problems`
     sham = property(lambda self: CyclePaths(self.root / Control.SHAM))
 
     def cycle(self, number: int) -> CyclePaths:
@@ -186,9 +188,11 @@ class RunPaths:
 
     def _refuse_other_settings(self, wanted: JSONObject) -> None:
         try:
-            stored = _in_todays_form(json.loads(self.plan.read_bytes()))
+            stored = json.loads(self.plan.read_bytes())
         except ValueError:
             raise StoreError(f"{self.plan} is damaged; choose another --output") from None
+        if "common" in stored:
+            stored = self._with_corrected_problems(_in_todays_form(stored), wanted)
         found = differences(_relevant_settings(stored), _relevant_settings(wanted))
         if found and not self._may_change_settings(stored, wanted):
             raise StoreError(
@@ -210,11 +214,30 @@ class RunPaths:
             _without(_relevant_settings(stored), changeable), _without(_relevant_settings(wanted), changeable)
         ):
             return False
-        for place in (*map(self.cycle, range(1, stored["cycles"] + 1)), self.sham):
-            if not is_complete(place.root):
-                place.selection.unlink(missing_ok=True)
+        self._forget_untrained_selections(stored["cycles"])
         files.atomic_write(self.plan, [encode_document(wanted)])
         return True
+
+    def _forget_untrained_selections(self, cycles: int) -> None:
+        for place in (*map(self.cycle, range(1, cycles + 1)), self.sham):
+            if not is_complete(place.root):
+                place.selection.unlink(missing_ok=True)
+
+    def _with_corrected_problems(self, stored: JSONObject, wanted: JSONObject) -> JSONObject:
+        """The plan of an earlier version, with today's ids and hashes if the same problems are now read differently.
+
+        The file `corrected` then makes each phase judge its texts again, and check that its prompts are the same.
+        """
+        same_split = all(len(stored[part]) == len(wanted[part]) for part in _PARTS)
+        if stored["hashes"] == wanted["hashes"] or not same_split or stored["concepts"] != wanted["concepts"]:
+            return stored
+        ignored = (*_CHANGEABLE, *_PARTS, "hashes")
+        if differences(_without(_relevant_settings(stored), ignored), _without(_relevant_settings(wanted), ignored)):
+            return stored
+        if not self.corrected.exists():
+            self._forget_untrained_selections(stored["cycles"])
+            files.atomic_write(self.corrected, [])
+        return stored | {name: wanted[name] for name in (*_PARTS, "hashes")}
 
     def _end_killed_session(self) -> list[JSONObject]:
         """All sessions. One that was killed is closed at its last write, so call this before writing anything."""
@@ -244,9 +267,7 @@ class RunPaths:
 
 
 def _in_todays_form(stored: JSONObject) -> JSONObject:
-    """A stored plan. Earlier versions kept the settings of its phases as the words of a command line, in ``common``."""
-    if "common" not in stored:
-        return stored
+    """The plan of an earlier version, which has the settings of its phases as words of a command line."""
     settings: JSONObject = {"engine_option": []}
     words = iter(stored["common"])
     for word in words:

@@ -13,7 +13,7 @@ from halo_forge.problems.files import stem
 from halo_forge.problems.samples import raw_samples, read_samples
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.events import Listener, Note
-from halo_forge.runs.identity import stored_settings
+from halo_forge.runs.identity import FORMAT, stored_settings
 from halo_forge.runs.inputs import ChosenProblems
 from halo_forge.runs.judging import Judging, Work
 from halo_forge.runs.outputs import result_file, to_human_eval
@@ -46,11 +46,9 @@ class FromFile:
     def _counted_before(self) -> CountedSamples | None:
         """The count that the resumed run has stored; ``None`` if it has none, or the samples or problems changed."""
         match self._stored:
-            case {"samples_file": {"sha256": str(sha256), "samples": int(total), "problems": self._problems.hash}} | {
-                "samples_file": {"sha256": str(sha256), "samples": int(total)},
-                "problems": {"hash": self._problems.hash},
-            }:
-                return CountedSamples.counted_before(self._path, sha256, total)
+            case {"samples_file": {"sha256": str(sha256), "samples": int(total), "problems": self._problems.hash}}:
+                if self._stored.get("format") == FORMAT:
+                    return CountedSamples.counted_before(self._path, sha256, total)
         return None
 
     def open(self) -> contextlib.AbstractContextManager[None]:
@@ -67,11 +65,15 @@ class FromFile:
         wanted = stored_settings(settings, judging.problems)
         wanted["samples_file"] = {**settings["samples_file"], "problems": self._problems.hash}  # they decide the count
         others: tuple[str, ...] = ()
+        spec = self._spec
         match self._stored:
             case {"samples_file": {"sha256": str(sha256)}} if sha256 != self._counted.sha256:
                 if changed := changed_sample(self._path, self._problems, self._files.samples):
                     others = (f"samples_file: sample {changed[1]} of '{changed[0]}' is another one",)
-        return open_run(self.output, wanted, self._spec, judging.problems, on_verdict, self._listener, others)
+            case {"samples_file": _} if self._stored.get("format") != FORMAT:
+                if changed_sample(self._path, self._problems, self._files.samples):  # its lines were read differently
+                    spec = spec.model_copy(update={"fresh": True})
+        return open_run(self.output, wanted, spec, judging.problems, on_verdict, self._listener, others)
 
     @contextlib.contextmanager
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[Work]:

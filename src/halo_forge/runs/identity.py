@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Any
 
 from halo_forge.problems.base import ProblemSet
@@ -19,7 +19,7 @@ from halo_forge.store import RunStore
 from halo_forge.store.identity import differences
 from halo_forge.types import JSONObject, Limits, Problem
 
-FORMAT = 2  # runs without a format number have one hash for all problems, and the planned number of samples
+FORMAT = 3  # raise it when a reader is corrected, see `halo_forge.runs.earlier`
 _VERSION = re.compile(r"(\S+ )?v?\d\S*")
 # Runs with Ollama's models from other registries were stored as those of an unknown server.
 _MAY_BE_OLLAMA = ("server: Ollama", "server: unknown")
@@ -38,14 +38,16 @@ def stored_settings(settings: JSONObject, problems: ProblemSet) -> JSONObject:
 
 def problem_hashes(problems: ProblemSet) -> dict[str, dict[str, str]]:
     """Two hashes for each problem id: of everything that decides its verdicts, and of what the model gets from it."""
-    prompts = {
-        problem.id: Problem(
-            problem.id, problem.prompt, problem.language, prompt_is_code=problem.prompt_is_code, stop=problem.stop,
-            sampling=problem.sampling,
-        ).hash
-        for problem in problems.problems
-    }  # fmt: skip
-    return {"hashes": {problem.id: problem.hash for problem in problems.problems}, "prompts": prompts}
+    return {
+        "hashes": {problem.id: problem.hash for problem in problems.problems},
+        "prompts": {problem.id: prompt_hash(problem) for problem in problems.problems},
+    }
+
+
+def prompt_hash(problem: Problem) -> str:
+    """The hash of what a model gets from a problem."""
+    bare = Problem(problem.id, problem.prompt, problem.language, prompt_is_code=problem.prompt_is_code)
+    return replace(bare, stop=problem.stop, sampling=problem.sampling).hash
 
 
 def run_differences(first: JSONObject, other: JSONObject) -> list[str]:

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from halo_forge.errors import JudgedDifferently, StoreError, UserError
-from halo_forge.problems import ProblemSet, load_problems
+from halo_forge.errors import JudgedDifferently, StoreError
+from halo_forge.problems import ProblemSet
 from halo_forge.report.terminal import pluralise
-from halo_forge.runs.events import Listener
-from halo_forge.runs.identity import FORMAT, as_object, generation_settings, judging_differences, problem_hashes
+from halo_forge.runs.earlier import EarlierProblems, earlier_problems
+from halo_forge.runs.events import Listener, Note
+from halo_forge.runs.identity import FORMAT, as_object, generation_settings, judging_differences
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, RunStore
-from halo_forge.store.identity import differences, different_run, summarized
+from halo_forge.store.files import store_errors
+from halo_forge.store.identity import differences, different_run, read_identity, summarized
 from halo_forge.store.resume import OnVerdict
 from halo_forge.types import JSONObject
 
@@ -28,32 +29,47 @@ def open_run(
     listener: Listener,
     others: tuple[str, ...] = (),
 ) -> RunStore:
-    """Begin the run of `output`, or resume it. See `ContinueRun` for `problems` and `others`.
+    """Begin the run of `output`, or resume it.
+
+    Args:
+        problems: the problems as they are judged now.
+        others: further differences that make the stored run a different one.
 
     Raises:
         StoreError: `output` belongs to a run with other settings, or cannot be written.
     """
-    join = ContinueRun(problems, str(spec.prompts), spec.rejudge, others)
-    return RunStore.open(
-        output, identity, fresh=spec.fresh, rejudge=spec.rejudge, on_verdict=on_verdict, reconcile=join
+    files = RunFiles.of(output)
+    with store_errors(output):
+        files.refuse_other_kinds()
+        earlier = None if spec.fresh else earlier_problems(files, read_identity(files), problems, spec)
+    is_corrected = earlier is not None and earlier.are_corrected
+    rejudge = spec.rejudge or is_corrected
+    store = RunStore.open(
+        output,
+        identity,
+        fresh=spec.fresh or (is_corrected and spec.samples_file is not None),  # whose texts are in that file
+        rejudge=rejudge,
+        renamed={} if earlier is None else earlier.renamed,
+        on_verdict=on_verdict,
+        reconcile=_Reconcile(earlier, rejudge, others),
     )
+    if is_corrected:
+        listener(Note("note: this version reads the problems differently, so the stored samples are judged again"))
+    return store
 
 
 @dataclass(frozen=True, slots=True)
-class ContinueRun:
-    """The `halo_forge.store.identity.Reconcile` of ``benchmark run`` and ``benchmark score``.
+class _Reconcile:
+    """The `halo_forge.store.identity.Reconcile` of a run.
 
     Attributes:
-        problems: the problems as they are judged now.
-        prompts: the name or file of the full problem set.
+        earlier: the stored problems, if an earlier version stored them.
         rejudge: whether every text gets a new verdict. The settings that decide verdicts may then differ.
-        others: further differences that make it a different run.
     """
 
-    problems: ProblemSet
-    prompts: str
+    earlier: EarlierProblems | None
     rejudge: bool
-    others: tuple[str, ...] = ()
+    others: tuple[str, ...]
 
     def __call__(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
         """The settings of the run from now on: the stored ones, unless problems or samples are added."""
@@ -63,7 +79,7 @@ class ContinueRun:
         problems = requested["problems"]
         known = self._stored_hashes(stored)
         if known is None:
-            others = ["problems: they are not those that are there"]
+            others = ["other problems; if only their tests changed, --rejudge keeps the texts"]
         else:
             others = _changed("prompt or sampling", known["prompts"], problems["prompts"])
         others += [*self.others, *differences(generation_settings(stored), generation_settings(requested))]
@@ -72,17 +88,20 @@ class ContinueRun:
             raise different_run(files, [*others, *judging])
         judging += _changed("tests", known["hashes"], problems["hashes"])
         if judging and not self.rejudge:
-            what = f"the run of {files.run} was judged in another way ({summarized(judging)})"
+            what = f"the run of {files.run} was judged with other settings ({summarized(judging)})"
             if "samples_file" in requested:
                 raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
             raise JudgedDifferently(
                 f"{what}; start over with --fresh, or judge its texts again with --rejudge, which costs no token"
             )
         has_problems = problems["hashes"].keys() <= known["hashes"].keys()
-        if has_problems and not judging and requested.get("samples_file") == stored.get("samples_file"):
+        if has_problems and not self.rejudge and requested.get("samples_file") == stored.get("samples_file"):
             return stored
+        # Stored problems that are not asked for now may still be as an earlier version read them.
+        is_earlier = "format" in stored and not known["hashes"].keys() <= problems["hashes"].keys()
         return {
             **requested,
+            "format": stored["format"] if is_earlier else FORMAT,
             "model": stored.get("model"),
             "problems": {"name": problems["name"], **{key: {**known[key], **problems[key]} for key in known}},
             "tools": requested["tools"] if judging else {**as_object(stored.get("tools")), **requested["tools"]},
@@ -90,17 +109,9 @@ class ContinueRun:
 
     def _stored_hashes(self, stored: JSONObject) -> dict[str, dict[str, str]] | None:
         """The `problem_hashes` of the run's problems; ``None`` if unknown, which counts as different."""
-        problems = as_object(stored.get("problems"))
-        if stored.get("format") == FORMAT:
-            return {name: dict(as_object(problems.get(name))) for name in ("hashes", "prompts")}
-        count = problems.get("count")
-        if type(count) is not int or count < 1:
-            return None
-        candidates = [self.problems, self.problems.limited(count)]
-        with contextlib.suppress(UserError):  # the file has changed since then
-            candidates.append(load_problems(self.prompts, count))  # whichever of them were selected now
-        found = (candidate for candidate in candidates if candidate.hash == problems.get("hash"))
-        return next(map(problem_hashes, found), None)
+        if self.earlier is not None:
+            return self.earlier.hashes
+        return {name: dict(as_object(as_object(stored.get("problems")).get(name))) for name in ("hashes", "prompts")}
 
 
 def _changed(what: str, stored: Mapping[str, str], requested: Mapping[str, str]) -> list[str]:

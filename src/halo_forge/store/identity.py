@@ -39,7 +39,7 @@ def resumed_identity(files: RunFiles, requested: JSONObject, reconcile: Reconcil
     for path, kind in kinds:
         if path.exists():
             raise StoreError(
-                f"{path} is the {kind} of another run ({files.run.name} is missing); "
+                f"{path} is the {kind} of an unknown run ({files.run.name} is missing); "
                 "keep it aside with --fresh, or choose another --output"
             )
     return None
@@ -55,7 +55,7 @@ def require_equal(files: RunFiles, stored: JSONObject, requested: JSONObject) ->
 def different_run(files: RunFiles, found: list[str]) -> StoreError:
     """The error that lists how the run on disk differs from the requested one."""
     return StoreError(
-        f"{files.run} is of another run ({summarized(found)}); "
+        f"{files.run} belongs to a run with other settings ({summarized(found)}); "
         "start over with --fresh, which keeps that one aside, or choose another --output"
     )
 

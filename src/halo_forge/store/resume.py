@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from array import array
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 
@@ -142,6 +142,19 @@ def requeue_judged(files: RunFiles) -> None:
     waiting = (one.sample.key for one in texts if one.sample.error is None)
     _requeue(files, SampleKeys(judged) - SampleKeys(waiting))
     disk.back_up(files, [files.samples])
+
+
+def rename_waiting(files: RunFiles, renamed: Mapping[str, str]) -> None:
+    """Give the texts that wait for a verdict the new ids of their problems. The run has to be locked."""
+
+    def lines() -> Iterator[bytes]:
+        for _, one in decode_lines(files.generated, decode_generated):
+            if one is not None:
+                name = one.sample.problem_id
+                yield encode_generated(replace(one, sample=replace(one.sample, problem_id=renamed.get(name, name))))
+
+    if renamed and files.generated.exists():
+        disk.atomic_write(files.generated, lines())
 
 
 def _requeue(files: RunFiles, keys: Iterable[SampleKey]) -> None:

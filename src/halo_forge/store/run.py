@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -26,7 +26,7 @@ from halo_forge.store.lines import (
     encode_line,
     read_samples_file,
 )
-from halo_forge.store.resume import OnVerdict, Progress, requeue_judged, resume
+from halo_forge.store.resume import OnVerdict, Progress, rename_waiting, requeue_judged, resume
 from halo_forge.types import JSONObject, Sample, SampleKeys, Verdict
 
 
@@ -68,9 +68,16 @@ class RunStore:
 
     @classmethod
     def open(
-        cls, output: Path, identity: JSONObject, *, fresh: bool = False, on_verdict: OnVerdict | None = None,
-        reconcile: Reconcile = require_equal, rejudge: bool = False,
-    ) -> RunStore:  # fmt: skip
+        cls,
+        output: Path,
+        identity: JSONObject,
+        *,
+        fresh: bool = False,
+        on_verdict: OnVerdict | None = None,
+        reconcile: Reconcile = require_equal,
+        rejudge: bool = False,
+        renamed: Mapping[str, str] | None = None,
+    ) -> RunStore:
         """Start the run whose result will be `output`, or resume it.
 
         Args:
@@ -81,6 +88,7 @@ class RunStore:
                 because opening reads them anyway.
             reconcile: decides whether the stored run matches `identity`, and returns the run's new identity.
             rejudge: judge all stored texts again. The old verdicts are kept in a backup.
+            renamed: for `rejudge`, the new id of each problem whose id has changed.
 
         Raises:
             StoreError: another process has the run open, `output` belongs to a different run, or it cannot be written.
@@ -90,7 +98,7 @@ class RunStore:
         with disk.store_errors(output):
             files.refuse_other_kinds()
             output.parent.mkdir(parents=True, exist_ok=True)
-            lock, now = _claim(files, now, fresh, reconcile, rejudge)
+            lock, now = _claim(files, now, fresh, reconcile, rejudge, renamed or {})
             try:
                 return cls(files, lock, now, resume(files, on_verdict or (lambda *_: None)))
             except BaseException:
@@ -269,8 +277,8 @@ class RunStore:
 
 
 def _claim(
-    files: RunFiles, identity: JSONObject, fresh: bool, reconcile: Reconcile, rejudge: bool
-) -> tuple[int, JSONObject]:  # fmt: skip
+    files: RunFiles, identity: JSONObject, fresh: bool, reconcile: Reconcile, rejudge: bool, renamed: Mapping[str, str]
+) -> tuple[int, JSONObject]:
     """Lock the run and make sure that its identity is on disk. Returns the lock and the identity."""
     if not fresh:
         resumed_identity(files, identity, reconcile)  # check before locking too, so that a refused run creates no files
@@ -286,6 +294,7 @@ def _claim(
             known = identity
         elif rejudge:
             requeue_judged(files)  # before the new identity is written, so that old verdicts never appear under it
+            rename_waiting(files, renamed)
         elif known == read_identity(files):
             return lock, known
         return _replace_identity(files, known, lock), known

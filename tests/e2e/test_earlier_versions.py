@@ -1,0 +1,86 @@
+"""Half-done runs that the released commits made of files which they read wrongly: their texts are judged again."""
+
+from __future__ import annotations
+
+import json
+import os
+import platform
+import shutil
+from pathlib import Path
+
+import pytest
+
+from e2e.conftest import Answer, CommandLine
+
+FIRST, SECOND = "240e8ef", "19019d6"
+AGAIN = "the stored samples are judged again"
+
+
+@pytest.fixture
+def old(halo: CommandLine) -> CommandLine:
+    """Each run has three of its six samples. Of each problem, sample 0 is right and sample 1 is wrong."""
+    shutil.copytree(Path(__file__).parents[1] / "golden" / "earlier", halo.directory, dirs_exist_ok=True)
+    for path in halo.directory.glob("*.*"):
+        os.utime(path, (1, 1))  # older than the runs
+    for path in halo.directory.glob("*/*.run.json"):
+        settings = json.loads(path.read_text())
+        settings["tools"]["python"] = f"Python {platform.python_version()}"  # as if they were of this machine
+        path.write_text(json.dumps(settings))
+    for path in halo.directory.glob("*/*.samples.jsonl"):  # to tell stored texts from those that are generated anew
+        name = str(path.relative_to(halo.directory))
+        if "score" not in name:
+            halo.write(name, *({**line, "text": f"{line['text']}  # stored"} for line in halo.lines(name)))
+    return halo
+
+
+def go_on(halo: CommandLine, commit: str, file: str, *more: str) -> Answer:
+    output = f"{commit}/{file.partition('.')[0]}.json"
+    return halo("benchmark", "run", "-m", "scripted:answers.jsonl", "-p", file, "-n", "2", "-o", output, *more)
+
+
+def assert_whole(halo: CommandLine, name: str) -> None:
+    assert halo.json(f"{name}.json")["outcomes"] == {"accepted": 3, "wrong_answer": 3}
+    lines = halo.lines(f"{name}.samples.jsonl")
+    assert (len(lines), sum(line["text"].endswith("# stored") for line in lines)) == (6, 3)
+
+
+@pytest.mark.parametrize(
+    ("commit", "file"),
+    [
+        (FIRST, "named.jsonl"),  # task_id was not read
+        (FIRST, "stdin.jsonl"),  # input was not read
+        (SECOND, "named.jsonl"),
+        (SECOND, "stdin.jsonl"),
+        (SECOND, "table.csv"),  # Expected Output was not read, and prompts had carriage returns
+        (SECOND, "bigcodebench.jsonl"),  # had other limits, and two processes
+    ],
+)
+def test_the_run_goes_on(old: CommandLine, commit: str, file: str) -> None:
+    answer = go_on(old, commit, file)
+    assert answer.status == 0, answer.err
+    assert AGAIN in answer.err
+    assert_whole(old, f"{commit}/{file.partition('.')[0]}")
+    assert AGAIN not in go_on(old, commit, file).err
+
+
+@pytest.mark.parametrize("commit", [FIRST, SECOND])
+def test_texts_of_problems_that_are_asked_for_later_are_kept_too(old: CommandLine, commit: str) -> None:
+    for more in (("--limit", "1"), ()):
+        answer = go_on(old, commit, "named.jsonl", *more)
+        assert answer.status == 0, answer.err
+    assert_whole(old, f"{commit}/named")
+
+
+@pytest.mark.parametrize("commit", [FIRST, SECOND])
+def test_scoring_goes_on(old: CommandLine, commit: str) -> None:
+    answer = old("benchmark", "score", "samples.jsonl", "-p", "stdin.jsonl", "-o", f"{commit}/score.json")
+    assert answer.status == 0, answer.err
+    assert old.json(f"{commit}/score.json")["outcomes"] == {"accepted": 3, "wrong_answer": 3}
+
+
+@pytest.mark.parametrize("commit", [FIRST, SECOND])
+def test_texts_are_not_taken_for_answers_to_other_prompts(old: CommandLine, commit: str) -> None:
+    old.write("stdin.jsonl", *({**one, "prompt": "Print nothing."} for one in old.lines("stdin.jsonl")))
+    before = old.lines(f"{commit}/stdin.samples.jsonl")
+    assert "belongs to a run with other settings" in go_on(old, commit, "stdin.jsonl").complaint
+    assert old.lines(f"{commit}/stdin.samples.jsonl") == before
