@@ -122,7 +122,6 @@ def opener(request: pytest.FixtureRequest, engine: str) -> Iterator[Opener]:
 REAL = ("llamacpp", "openai", "transformers", "openvino", "vllm")
 every_engine = pytest.mark.parametrize("engine", ["scripted", *REAL])
 every_model = pytest.mark.parametrize("engine", REAL)
-own_engines = pytest.mark.parametrize("engine", [engine for engine in REAL if engine != "openai"])
 only_llamacpp = pytest.mark.parametrize("engine", ["llamacpp"])
 
 
@@ -292,7 +291,7 @@ def test_a_tiny_nucleus_is_greedy(opener: Opener) -> None:
     assert texts(drawn(opener(replace(SETTINGS, temperature=2.0, top_p=1e-6)), request)) == greedy
 
 
-@own_engines
+@every_model
 def test_top_k_keeps_so_many_tokens(opener: Opener) -> None:
     settings = replace(SETTINGS, max_tokens=1, temperature=1.0, top_p=1.0, prompt_style=PromptStyle.COMPLETION)
     for top_k, kept in ((1, {" a"}), (2, {" a", " b"})):
@@ -300,7 +299,7 @@ def test_top_k_keeps_so_many_tokens(opener: Opener) -> None:
         assert set(texts(samples).values()) == kept
 
 
-@own_engines
+@every_model
 @pytest.mark.parametrize("penalty", [{"presence_penalty": 2.0}, {"repetition_penalty": 3.0}], ids=str)
 def test_a_penalty_keeps_a_token_from_coming_again(opener: Opener, penalty: dict[str, Any]) -> None:
     settings = replace(SETTINGS, max_tokens=5, temperature=0.0, prompt_style=PromptStyle.COMPLETION, stop=("\0",))
@@ -434,7 +433,9 @@ def test_the_server_says_what_llama_cpp_says_in_process(
         contextlib.closing(LlamaCppSampler(file, settings, LONGEST_PROMPT)) as inside,
         contextlib.closing(OpenAISampler(parse_address(address, {}), settings, key=LLAMA_KEY)) as outside,
     ):
-        said = {key: replace(sample, think_tokens=None) for key, sample in drawn(inside, *requests).items()}
+        said = {
+            key: replace(sample, think_tokens=None, model=file.name) for key, sample in drawn(inside, *requests).items()
+        }
         assert drawn(outside, *requests) == said  # a server does not say how much of it was thinking
 
 

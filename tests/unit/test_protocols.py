@@ -142,6 +142,8 @@ def test_what_the_user_chose_differently_is_named() -> None:
         "samples": 1,
     }
     assert EVALPLUS.changes(run) == {"max_tokens": 256, "cpu_s": 9.0}
+    run["sampling"] |= {"top_k": 20, "thinking": False}
+    assert EVALPLUS.changes(run) == {"max_tokens": 256, "cpu_s": 9.0, "top_k": 20, "thinking": False}
     del run["sampling"]
     assert EVALPLUS.changes(run) == {"cpu_s": 9.0}
 

@@ -15,6 +15,16 @@ from dataclasses import dataclass, field, replace
 from halo_forge.errors import UserError
 from halo_forge.types import JSONObject, Language, Limits, Problem, PromptStyle, Sample, SampleForm
 
+_NO_HARNESS_HAS = (
+    "top_k",
+    "min_p",
+    "presence_penalty",
+    "repetition_penalty",
+    "thinking",
+    "reasoning_effort",
+    "request_fields",
+)
+
 
 def continues_code(problem: Problem) -> bool:
     """Whether a problem is a Python function to complete, as in HumanEval."""
@@ -104,6 +114,7 @@ class HarnessProtocol:
         if self.temperature == sampling.get("temperature") == 0:
             del own["top_p"]  # changes nothing about greedy sampling
         changed = {name: sampling[name] for name in own if name in sampling and sampling[name] != own[name]}
+        changed |= {name: sampling[name] for name in _NO_HARNESS_HAS if sampling.get(name) is not None}
         if "samples" in run and run["samples"] != self.samples:
             changed["samples"] = run["samples"]
         limits = {"cpu_s": self.limits.cpu_s, "memory_mb": self.limits.memory_mb}

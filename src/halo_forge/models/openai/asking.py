@@ -222,10 +222,9 @@ def _stopped_in_thinking(choice: Choice) -> bool:
 
 def _before_stop(text: str, stops: tuple[str, ...]) -> str | None:
     """The text up to the first stop sequence after the thinking; ``None`` if there is none."""
-    start = thinking.answer_start(text)
-    if start == 0 and (end := text.find(thinking.THINK.end)) >= 0:  # the template opened it
-        start = end + len(thinking.THINK.end)
-    cut = None if start is None else prompting.truncate_at_stop(text[start:], stops)
+    end = -1 if thinking.thinks(text) else text.find(thinking.THINK.end)  # a server's template may have opened it
+    start = 0 if end < 0 else end + len(thinking.THINK.end)
+    cut = prompting.truncate_at_stop(text[start:], stops)
     return None if cut is None else text[:start] + cut
 
 

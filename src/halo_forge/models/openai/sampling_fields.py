@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from halo_forge.errors import ModelError
-from halo_forge.models.base import SamplingSettings
+from halo_forge.models.base import OFF, SamplingSettings
 from halo_forge.models.openai.kinds import LLAMACPP, OLLAMA, Api, ServedModel
 from halo_forge.types import JSONObject
 
-_FURTHER = ("top_k", "presence_penalty", "repetition_penalty")
 _LLAMACPP_NAMES = {"repetition_penalty": "repeat_penalty"}  # Ollama's too
 _LLAMACPP_ORDER = ["penalties", "temperature", "top_k", "top_p", "min_p"]
+_LONG_CONTEXT = 131_072
 
 
 def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings) -> JSONObject:
@@ -17,7 +17,9 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings) ->
     kind, left = model.kind, settings.left_to_server or ()
     unsent = {*left, *(_LLAMACPP_NAMES.get(name) for name in left), *(["samplers"] if left else [])}
     fields = {
-        name: value for name, value in kind.extra_fields.items() if name not in unsent and name not in _set(settings)
+        name: value
+        for name, value in kind.extra_fields.items()
+        if name not in unsent and name not in settings.in_use(OFF)
     }
     if kind.think_budget is not None and settings.think_budget is not None:
         fields[kind.think_budget] = settings.think_budget
@@ -38,7 +40,7 @@ def chosen_fields(model: ServedModel, api: Api, settings: SamplingSettings) -> d
         ModelError: the server is known to ignore one.
     """
     chosen: dict[str, JSONObject] = {}
-    for name, value in _set(settings).items():
+    for name, value in settings.in_use(OFF).items():
         chosen[f"--{name.replace('_', '-')}"] = _sampler_fields(model, api, name, value)
     if settings.thinking is not None and model.kind.renders_template:
         chosen["--thinking"] = {"chat_template_kwargs": settings.template_arguments}
@@ -51,10 +53,6 @@ def chosen_fields(model: ServedModel, api: Api, settings: SamplingSettings) -> d
     return chosen
 
 
-def _set(settings: SamplingSettings) -> JSONObject:
-    return {name: value for name in _FURTHER if (value := getattr(settings, name)) is not None}
-
-
 def _sampler_fields(model: ServedModel, api: Api, name: str, value: float) -> JSONObject:
     if model.kind is OLLAMA and not api.is_ollamas and name != "presence_penalty":
         raise ModelError(
@@ -65,7 +63,7 @@ def _sampler_fields(model: ServedModel, api: Api, name: str, value: float) -> JS
         return {name: value}
     fields: JSONObject = {_LLAMACPP_NAMES.get(name, name): value}
     if name.endswith("_penalty"):
-        fields["repeat_last_n"] = -1 if model.context is None else model.context  # by default only the last 64 tokens
+        fields["repeat_last_n"] = model.context or _LONG_CONTEXT  # by default only the last 64 tokens
     return {"options": fields} if api.is_ollamas else {**fields, "samplers": _LLAMACPP_ORDER}
 
 
