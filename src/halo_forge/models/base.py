@@ -25,6 +25,7 @@ ReasoningEffort = Literal["none", "minimal", "low", "medium", "high", "xhigh", "
 REASONING_EFFORTS = get_args(ReasoningEffort)
 OFF: dict[str, float] = {
     "top_k": 0,
+    "min_p": 0.0,
     "presence_penalty": 0.0,
     "repetition_penalty": 1.0,
 }
@@ -75,6 +76,7 @@ class SamplingSettings:
     few_shot: FewShot | None = None  # solved examples that precede every problem
     protocol: HarnessProtocol | None = None  # words the prompts and stop sequences as another harness does
     top_k: int | None = None  # only this many of the most probable tokens can be chosen
+    min_p: float | None = None  # only tokens with this share of the highest probability, or more, can be chosen
     presence_penalty: float | None = None  # subtracted from the logit of each token that the answer contains already
     repetition_penalty: float | None = None  # scales the logits of the tokens of prompt and answer; 1 changes nothing
     thinking: bool | None = None  # the chat template's switch; `None` leaves it to the template

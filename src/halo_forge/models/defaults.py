@@ -23,7 +23,7 @@ from halo_forge.models.openai.address import api_key
 from halo_forge.models.registry import ModelSource
 
 _NEUTRAL = {"temperature": 1.0, "top_p": 1.0, **OFF}
-_HIGHEST = {"top_p": 1.0}
+_HIGHEST = {"top_p": 1.0, "min_p": 1.0}
 _GGUF_NAMES = {"temp": "temperature", "penalty_repeat": "repetition_penalty"}
 _FILE = "generation_config.json"
 

@@ -6,6 +6,7 @@ that of OpenAI's API and vLLM. A row's choice does not depend on the other rows.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Sequence
 from typing import Any
 
@@ -70,6 +71,9 @@ def _draw(scaled: Any, total: Any, settings: SamplingSettings, draws: Any, count
     ends = []  # for each truncation, the index of the last token that it keeps; `count` if that may lie further on
     if settings.top_p < 1:
         ends.append((mass < settings.top_p).sum(-1))
+    if settings.min_p is not None:
+        kept = (best >= best[:, :1] + math.log(settings.min_p)).sum(-1)
+        ends.append(torch.where(kept < count, kept - 1, count))
     if ends:
         last = torch.stack(ends).amin(0)
         draws = draws * mass.gather(-1, last.clamp(max=count - 1)[:, None])[:, 0]

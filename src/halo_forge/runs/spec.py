@@ -120,6 +120,7 @@ class RunSettings(ScoreSettings):
     temperature: Annotated[float | None, allowed(lambda value: 0 <= value <= 10, "give 0 (greedy) to 10")] = None
     top_p: Annotated[float | None, allowed(lambda value: 0 < value <= 1, "give a number above 0, up to 1")] = None
     top_k: Annotated[int | None, between(0, 1_000_000)] = None
+    min_p: Annotated[float | None, between(0, 1)] = None
     presence_penalty: Annotated[float | None, between(-2, 2)] = None
     repetition_penalty: Annotated[float | None, between(0.1, 10)] = None
     thinking: bool | None = None

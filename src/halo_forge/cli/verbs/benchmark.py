@@ -68,6 +68,9 @@ class RunOptions:
     temperature: Annotated[float | None, typer.Option(help="0 is greedy.", show_default="0.7")] = None
     top_p: Annotated[float | None, typer.Option(help="Nucleus sampling.", show_default="0.95")] = None
     top_k: Annotated[int | None, typer.Option(help="Choose among so many tokens only.", show_default="off")] = None
+    min_p: Annotated[
+        float | None, typer.Option(help="Drop tokens below this share of the likeliest one.", show_default="off")
+    ] = None
     presence_penalty: Annotated[
         float | None, typer.Option(help="Lowers the logit of tokens that the answer has already.", show_default="0")
     ] = None

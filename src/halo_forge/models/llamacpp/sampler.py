@@ -163,7 +163,13 @@ class LlamaCppSampler:
             "n": request.count,
             "seed": sample_seed(settings.seed, problem, request.first_index),  # choice i gets seed + i
             "max_tokens": settings.max_total_tokens,
-            "samplers": ["penalties", "temperature", "top_k", "top_p"],  # only these are applied, in this order
+            "samplers": [
+                "penalties",
+                "temperature",
+                "top_k",
+                "top_p",
+                "min_p",
+            ],  # only these are applied, in this order
             "temperature": settings.temperature,
             "top_p": settings.top_p,
             **{_NAMES.get(name, name): value for name, value in (OFF | settings.in_use(OFF)).items()},
