@@ -292,10 +292,10 @@ def test_a_tiny_nucleus_is_greedy(opener: Opener) -> None:
 
 
 @every_model
-def test_top_k_keeps_so_many_tokens(opener: Opener) -> None:
+def test_top_k_and_min_p_keep_the_likeliest_tokens(opener: Opener) -> None:
     settings = replace(SETTINGS, max_tokens=1, temperature=1.0, top_p=1.0, prompt_style=PromptStyle.COMPLETION)
-    for top_k, kept in ((1, {" a"}), (2, {" a", " b"})):
-        samples = drawn(opener(replace(settings, top_k=top_k)), GenerationRequest(CODE, 0, 32))
+    for changes, kept in (({"top_k": 1}, {" a"}), ({"top_k": 2}, {" a", " b"}), ({"min_p": 0.3}, {" a", " b"})):
+        samples = drawn(opener(replace(settings, **changes)), GenerationRequest(CODE, 0, 32))
         assert set(texts(samples).values()) == kept
 
 

@@ -105,7 +105,17 @@ def test_a_nearly_flat_distribution_is_drawn_from_as_a_whole() -> None:
 
 @pytest.mark.parametrize(
     "changes",
-    [{"top_k": 5}, {"top_k": 200}, {"top_k": 20, "top_p": 0.8}, {"top_k": 10**6}, {"repetition_penalty": 1.5}],
+    [
+        {"top_k": 5},
+        {"top_k": 200},
+        {"top_k": 20, "top_p": 0.8},
+        {"top_k": 10**6},
+        {"repetition_penalty": 1.5},
+        {"min_p": 0.5},
+        {"min_p": 0.02},
+        {"min_p": 1e-9},
+        {"min_p": 0.1, "top_p": 0.9},
+    ],
     ids=str,
 )
 def test_tokens_are_drawn_as_from_the_processors_of_transformers(changes: dict[str, Any]) -> None:
@@ -118,6 +128,7 @@ def test_tokens_are_drawn_as_from_the_processors_of_transformers(changes: dict[s
             transformers.TemperatureLogitsWarper(settings.temperature),
             transformers.TopKLogitsWarper(settings.top_k or 500),
             transformers.TopPLogitsWarper(settings.top_p),
+            transformers.MinPLogitsWarper(settings.min_p or 0.0),
         ]
     )
     shares = theirs(torch.tensor([prompt + answer]), row.clone()).softmax(-1)[0]

@@ -30,7 +30,7 @@ def of_directory(place: Path, config: object, **given: Any) -> SamplingSettings:
 
 
 def test_settings_that_change_nothing_leave_the_identity_of_earlier_runs() -> None:
-    off = RunSettings(top_k=0, presence_penalty=0, repetition_penalty=1).sampling_settings()
+    off = RunSettings(top_k=0, min_p=0, presence_penalty=0, repetition_penalty=1).sampling_settings()
     assert off.identity() == {
         "temperature": 0.7,
         "top_p": 0.95,
