@@ -14,7 +14,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from halo_forge.types import Case, Language, Problem
+from halo_forge.types import Language, Problem
 
 _SURROGATE = re.compile(r"[\ud800-\udfff]")
 _INVALID = re.compile(r"[\0\ud800-\udfff]")
@@ -32,7 +32,10 @@ def escape_invalid_characters(problem: Problem, place: str) -> Problem:
     """The problem with these characters replaced, or with a fault that names `place`, its position in the file."""
     codes = (problem.tests, problem.preamble, problem.solution)
     tests, preamble, solution = (None if code is None else _escaped(code, problem.language) for code in codes)
-    cases = tuple(Case(_replaced(case.stdin), _replaced(case.expected_output)) for case in problem.cases)
+    cases = tuple(
+        replace(case, stdin=_replaced(case.stdin), expected_output=_replaced(case.expected_output))
+        for case in problem.cases
+    )
     fault = problem.fault
     if _INVALID.search(f"{tests}{preamble}"):
         fault = f"{place}: the tests hold a NUL character, or half of a surrogate pair, outside of a string"

@@ -103,6 +103,8 @@ def _advice(line: str, outcome: Outcome) -> str:
 def _nearly_right(problem: Problem, verdict: Verdict) -> Iterator[tuple[str, str]]:
     if verdict.case is None or verdict.stdout is None or verdict.case > len(problem.cases):
         return
+    if problem.checker is not None or problem.interactor is not None:  # the expected output does not decide
+        return
     expected = problem.cases[verdict.case - 1].expected_output
     wanted, given = expected.casefold().split(), verdict.stdout.casefold().split()
     if not wanted:

@@ -23,6 +23,7 @@ from halo_forge.runs.spec import JudgingSettings
 from halo_forge.sandbox.registry import FairSandbox, open_sandbox
 from halo_forge.store import GeneratedSample, RunStore
 from halo_forge.types import JSONObject, Sample, TestStyle
+from halo_forge.verifiers import special_judge
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.extract import program_digest
 from halo_forge.verifiers.interpreter import find_interpreter
@@ -121,6 +122,7 @@ def open_judging(
         if all(problem.test_style is not TestStyle.PYTEST for problem in problems.problems):
             tools.pop("pytest", None)  # Python's verifier lists it even if no problem uses it
         problems = as_judged(problems, settings.verifier, listener)
+        special_judge.prepare(problems.problems)
         workers = settings.worker_count
         judging = Judging(problems, verifier, context, sandbox, tools, workers, protocol=protocol)
         if settings.cluster is None:

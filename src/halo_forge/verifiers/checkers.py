@@ -54,6 +54,12 @@ _COMPLEX = re.compile(
 )
 
 Equal = Callable[[bytes, bytes], bool]
+Failure = tuple[Outcome, str]
+Decide = Callable[[Case, bytes], Failure | None]  # why an output is not right; None if it is
+
+
+class CheckerError(JudgeError):
+    """The checker or interactor of a problem gave no verdict."""
 
 
 def difference(expected: str, actual: bytes, comparison: OutputComparison) -> str | None:
@@ -181,31 +187,59 @@ def _show(line: bytes) -> str:
 
 
 def run_cases(
-    problem: Problem, limits: ResourceLimits, run: Callable[[Case], Execution], verdict: VerdictBuilder
+    problem: Problem,
+    limits: ResourceLimits,
+    run: Callable[[Case], Execution],
+    verdict: VerdictBuilder,
+    decide: Decide | None = None,
+) -> Verdict:
+    """The verdict on a program that compiled, and that `run` runs on a case; see `judge_cases`.
+
+    Args:
+        decide: judges an output with the problem's checker. Without one, it is compared with the expected output.
+    """
+    if problem.interactor is not None or (problem.checker is not None and decide is None):
+        raise JudgeError("this verifier runs no checkers and no interactors")
+
+    def compare(case: Case, output: bytes) -> Failure | None:
+        found = difference(case.expected_output, output, problem.comparison)
+        return None if found is None else (Outcome.WRONG_ANSWER, found)
+
+    def judge(case: Case) -> tuple[Execution, Failure | None]:
+        execution = run(case)
+        return execution, failure(execution, limits) or (decide or compare)(case, execution.stdout)
+
+    return judge_cases(problem, judge, verdict)
+
+
+def judge_cases(
+    problem: Problem, judge: Callable[[Case], tuple[Execution, Failure | None]], verdict: VerdictBuilder
 ) -> Verdict:
     """The verdict on a program that compiled. It names the first case that failed.
 
     The cases are run in order until one hits a time limit, because the remaining cases would probably hit it too.
     With `Problem.stop_at_first_failure`, any failure ends them.
+
+    Raises:
+        CheckerError: a checker gave no verdict on a case, and no case before it failed.
     """
-    if problem.checker is not None or problem.interactor is not None:
-        raise JudgeError("this verifier runs no checkers and no interactors")
     outcome, detail, cpu_s, passed = Outcome.ACCEPTED, "", 0.0, 0
     failed_case, stdout = None, None
     total = len(problem.cases)
     for number, case in enumerate(problem.cases, 1):
-        execution = run(case)
+        place = f"case {number} of {total}: " if total > 1 else ""
+        try:
+            execution, failed = judge(case)
+        except CheckerError as error:
+            if failed_case is None:
+                raise CheckerError(f"{place}{error}") from error
+            break
         cpu_s += execution.cpu_s
-        failed = failure(execution, limits)
         if failed is None:
-            found = difference(case.expected_output, execution.stdout, problem.comparison)
-            if found is None:
-                passed += 1
-                continue
-            failed = Outcome.WRONG_ANSWER, found
+            passed += 1
+            continue
         if failed_case is None:
-            outcome, detail = failed
-            detail = f"case {number} of {total}: {detail}" if total > 1 else detail
+            outcome, detail = failed[0], place + failed[1]
             failed_case, stdout = number, truncate(execution.stdout[:_MAX_BYTES].decode(errors="replace"))
         if failed[0] is Outcome.TIME_LIMIT or problem.stop_at_first_failure:
             break

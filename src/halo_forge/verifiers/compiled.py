@@ -34,6 +34,7 @@ from halo_forge.verifiers.checkers import run_cases
 from halo_forge.verifiers.extract import Refusal, extract_program, full_source
 from halo_forge.verifiers.headers import PREFIX_HEADER, TO_RESULT, leading_includes, may_affect_linker, mentions_only
 from halo_forge.verifiers.joining import Names, Parts, Program
+from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, Toolchain, c_library
 
 _ARCHIVE = "made.tar"
@@ -113,6 +114,7 @@ class CompiledVerifier:
             return verdict.build(code.outcome, compiled=False, detail=code.detail)
         toolchain = self._toolchains[problem.language]
         has_tests = problem.test_style is TestStyle.PROGRAM
+        is_interactive = problem.test_style is TestStyle.INTERACTIVE
         marker = secrets.token_hex(16)
         stdin: str | None = ""
         if has_tests:
@@ -121,13 +123,13 @@ class CompiledVerifier:
         else:
             source = toolchain.spec.complete(full_source(problem, sample, code))
             program = Program(source, toolchain.spec.names_for(source))
-            stdin = problem.cases[0].stdin if problem.cases and toolchain.spec.run else None
+            stdin = problem.cases[0].stdin if problem.cases and toolchain.spec.run and not is_interactive else None
         spec = toolchain.spec
         limits = self.context.run_limits(
             problem, program.source, address_space=spec.address_space, stack_mb=spec.stack_mb
         )
         try:
-            run, verdict.warned = self._build(toolchain, program, stdin, limits)
+            run, files, verdict.warned = self._build(toolchain, program, stdin, limits)
         except CompileError as error:
             return verdict.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error))
         if has_tests:
@@ -139,7 +141,10 @@ class CompiledVerifier:
             return verdict.build(Outcome.ACCEPTED, compiled=True, detail="compiled; there is nothing to compare with")
         if not spec.run:
             return verdict.build(Outcome.ACCEPTED, compiled=True, detail="compiled; such programs can't be run here")
-        return run_cases(problem, limits, lambda case: run(case.stdin), verdict)
+        if is_interactive:
+            command = run_command(toolchain, program.names, files, "", limits)
+            return judge_interactive(self.context, problem, command, verdict)
+        return run_cases(problem, limits, lambda case: run(case.stdin), verdict, checker_of(self.context, problem))
 
     def header_cache(self, language: Language) -> HeaderCache | None:
         """The precompiled headers of a language that was prepared; ``None`` if it has none."""
@@ -162,8 +167,8 @@ class CompiledVerifier:
 
     def _build(
         self, toolchain: Toolchain, program: Program, stdin: str | None, limits: ResourceLimits
-    ) -> tuple[Callable[[str], Execution], bool]:
-        """Compile a program. Return a function that runs it with an input, and whether the compiler warned.
+    ) -> tuple[Callable[[str], Execution], dict[str, bytes], bool]:
+        """Compile a program. Return a function that runs it with an input, its files, and whether the compiler warned.
 
         A language with `parses_before_running` is run on `stdin` before it is compiled: a successful run proves the
         syntax correct. The function then returns that first run.
@@ -180,7 +185,7 @@ class CompiledVerifier:
             first.append(run(stdin))
         if not first or first[0].killed_by is not None or first[0].exit_code != 0:
             files, warned = self.compile(toolchain, names, files)
-        return run, warned
+        return run, files, warned
 
     def toolchain(self, language: Language) -> Toolchain:
         """The tools of a language that was prepared."""

@@ -49,6 +49,7 @@ from halo_forge.verifiers.python_suites import (
     suite_fields,
 )
 from halo_forge.verifiers.shipped import ARCHIVE, pytest_packages
+from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 
 _PARSED, _IN_PREAMBLE = b"started parsed", b"started preamble"
 _PREAMBLE = "preamble.py"
@@ -209,7 +210,8 @@ class PythonVerifier:
         return self._command(arguments, self._limits(problem, source), files, zygote=self._zygote)
 
     def _judge_program(self, problem: Problem, source: str, builder: VerdictBuilder) -> Verdict:
-        command = self.program_command(problem, source, "run" if problem.cases else "parse")
+        is_run = bool(problem.cases) and problem.interactor is None
+        command = self.program_command(problem, source, "run" if is_run else "parse")
         limits = command.limits
 
         def run(case: Case) -> Execution:
@@ -222,11 +224,13 @@ class PythonVerifier:
             raise _SyntaxError(execution.stderr.decode(errors="replace").strip() or reason)
 
         try:
-            if problem.cases:
-                return run_cases(problem, limits, run, builder)
+            if is_run:
+                return run_cases(problem, limits, run, builder, checker_of(self._context, problem))
             run(Case("", ""))
         except _SyntaxError as error:
             return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error))
+        if problem.test_style is TestStyle.INTERACTIVE:
+            return judge_interactive(self._context, problem, self.program_command(problem, source), builder)
         return builder.build(Outcome.ACCEPTED, compiled=True, detail="parsed; there is nothing to compare with")
 
     def _limits(self, problem: Problem, source: str) -> ResourceLimits:

@@ -1,0 +1,56 @@
+"""Judges with a problem's own programs: a checker for its output, or an interactor that talks to the answer.
+
+Such a program is built once (`build`) and runs in a sandbox of its own, which alone has the expected output.
+`conventions` knows how it is called and how it gives its verdict, and `interaction` connects it to the answer. If it
+fails, there is no verdict.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import partial
+
+from halo_forge.sandbox.base import Command
+from halo_forge.types import Case, Execution, Problem, Verdict
+from halo_forge.verifiers.base import JudgeContext, VerdictBuilder
+from halo_forge.verifiers.checkers import Decide, Failure, judge_cases
+from halo_forge.verifiers.special_judge.build import check_tools
+from halo_forge.verifiers.special_judge.conventions import SpecialJudge
+from halo_forge.verifiers.special_judge.interaction import interact
+
+
+def prepare(problems: Iterable[Problem]) -> None:
+    """Check that this machine has what the problems' checkers need, before anything is generated. Builds nothing.
+
+    Raises:
+        ToolchainError: a compiler or testlib.h is missing.
+    """
+    for problem in problems:
+        for checker in filter(None, (problem.checker, problem.interactor)):
+            check_tools(checker)
+
+
+def checker_of(context: JudgeContext, problem: Problem) -> Decide | None:
+    """The function that judges an output with the problem's checker; ``None`` if it has none.
+
+    Raises:
+        JudgeError: the checker can't be built.
+    """
+    return None if problem.checker is None else SpecialJudge.of(context, problem, problem.checker, "checker").check
+
+
+def judge_interactive(context: JudgeContext, problem: Problem, program: Command, verdict: VerdictBuilder) -> Verdict:
+    """The verdict on a program that compiled, and that `program` starts, from its dialogues with the interactor."""
+    assert problem.interactor is not None
+    interactor = SpecialJudge.of(context, problem, problem.interactor, "interactor")
+    return judge_cases(problem, partial(_dialogue, program, interactor, checker_of(context, problem)), verdict)
+
+
+def _dialogue(
+    program: Command, interactor: SpecialJudge, check: Decide | None, case: Case
+) -> tuple[Execution, Failure | None]:
+    dialogue = interact(interactor.context, program, interactor.command(case))
+    failed = dialogue.failure(program.limits, partial(interactor.verdict, case))
+    if failed is None and check is not None:
+        failed = check(case, dialogue.interactor.result)
+    return dialogue.program, failed

@@ -1,0 +1,191 @@
+"""Builds a checker or an interactor, once: the result is kept in memory, and in the user's cache for later runs.
+
+It is built in the sandbox with the default compiler and flags of its language, whatever judges the answers.
+"""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import io
+import itertools
+import json
+import re
+import tarfile
+import threading
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from importlib import import_module, resources
+from pathlib import Path
+
+from halo_forge.cache import cached_directory, evict
+from halo_forge.errors import JudgeError, ToolchainError
+from halo_forge.languages import ENDINGS, Language
+from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
+from halo_forge.types import Checker, Convention
+from halo_forge.verifiers.base import JudgeContext, failure
+from halo_forge.verifiers.interpreter import own_interpreter
+from halo_forge.verifiers.special_judge import testlib
+from halo_forge.verifiers.toolchain import Toolchain, c_library
+
+_INCLUDES_TESTLIB = re.compile(r'^[ \t]*#[ \t]*include[ \t]*["<]testlib\.h[">]', re.M)
+_C_FAMILY = (Language.C, Language.CPP)
+_BUILD_AND_PACK = 'result=$1 made=$2; shift 2; "$@" >&2 && exec tar -cf "$result" "$made"'
+_ARCHIVE = "made.tar"
+_CALLER = "call_function.py"
+_TIME_FACTOR = 3  # of the limit for compiling an answer: testlib.h alone takes a third of that
+_IN_MEMORY, _CACHE_BYTES = 256, 1 << 30
+
+
+class _BuildError(JudgeError):
+    """The sources are at fault, so that another try would fail too."""
+
+
+@dataclass(slots=True)
+class _Built:
+    """The outcome of one build. Other threads wait for the one that holds the lock."""
+
+    lock: threading.Lock = field(default_factory=threading.Lock)
+    files: Mapping[str, bytes] | None = None
+    error: str | None = None
+
+
+_lookup = threading.Lock()
+_builds = itertools.count()
+
+
+@functools.lru_cache(_IN_MEMORY)
+def _built(digest: str) -> _Built:
+    return _Built()
+
+
+def check_tools(checker: Checker) -> None:
+    """Raise ToolchainError unless the compiler and the header that a checker needs are there."""
+    if (language := _language(checker)) not in (None, Language.PYTHON):
+        _toolchain(language)
+    if _lacks_testlib(checker):
+        testlib.header()
+
+
+def start_command(context: JudgeContext, checker: Checker, limits: ResourceLimits) -> Command:
+    """The command that starts a checker, without arguments.
+
+    Raises:
+        JudgeError: it can't be built. The message continues a sentence that begins with its name.
+    """
+    try:
+        return _start_command(context, checker, limits)
+    except ToolchainError as error:
+        raise JudgeError(f"can't be built: {error}") from error
+
+
+def _start_command(context: JudgeContext, checker: Checker, limits: ResourceLimits) -> Command:
+    files = {name: text.encode("utf-8", "replace") for name, text in checker.files.items()}
+    if _lacks_testlib(checker):
+        files[testlib.NAME] = testlib.header()
+    language = _language(checker)
+    if language is Language.PYTHON:
+        python = own_interpreter() if context.python is None else context.python
+        program: tuple[str, ...] = (checker.main,)
+        if checker.convention is Convention.FUNCTION:
+            files[_CALLER] = resources.files(__package__).joinpath(_CALLER).read_bytes()
+            program = (_CALLER, checker.main, str(checker.function))
+        argv = (str(python.executable), "-s", "-B", *program)
+        return Command(argv, limits, files, read_only=python.read_only, env=python.env)
+    if language is None:
+        if "build" in files:
+            files = dict(_build(context, Command(("./build",), limits, files), ".", ""))
+        return Command((f"./{checker.main}",), limits, files)
+    toolchain = _toolchain(language)
+    spec, source = toolchain.spec, checker.files[checker.main]
+    names, flags = spec.names_for(source), spec.flags
+    if language in _C_FAMILY:
+        others = (name for name in sorted(files) if _language_of(name) in _C_FAMILY and name != checker.main)
+        included = "".join(checker.files.values())
+        source += "".join(f'\n#include "{name}"' for name in others if f'"{name}"' not in included)
+        flags += ("-I.",)
+    files[names.source] = spec.complete(source).encode("utf-8", "replace")
+    if spec.product:
+        compiler = Command(
+            tuple(toolchain.argv(spec.compile, names, limits, flags)),
+            limits,
+            files,
+            read_only=toolchain.read_only,
+            env=toolchain.env(spec.compile_env, names, limits),
+        )
+        beside = {name: files[name] for name in checker.files if _language_of(name) is None}  # data that it may read
+        files = {**beside, **_build(context, compiler, spec.product, repr(toolchain.versions))}
+    argv = tuple(toolchain.argv(spec.run, names, limits, ()))
+    return Command(argv, limits, files, read_only=toolchain.read_only, env=toolchain.env(spec.run_env, names, limits))
+
+
+def _language(checker: Checker) -> Language | None:
+    """``None`` for a script that starts itself."""
+    return _language_of(checker.main)
+
+
+def _language_of(name: str) -> Language | None:
+    return ENDINGS.get(name.rpartition(".")[2]) if "." in name else None
+
+
+def _lacks_testlib(checker: Checker) -> bool:
+    return testlib.NAME not in checker.files and any(map(_INCLUDES_TESTLIB.search, checker.files.values()))
+
+
+@functools.cache
+def _toolchain(language: Language) -> Toolchain:
+    default, *_ = import_module(f"halo_forge.verifiers.languages.{language}").TOOLCHAINS.values()
+    return Toolchain.find(default.installed())
+
+
+def _build(context: JudgeContext, compiler: Command, product: str, versions: str) -> Mapping[str, bytes]:
+    """The files in `product` after `compiler` has run."""
+    sources = {name: hashlib.sha256(content).hexdigest() for name, content in compiler.files.items()}
+    digest = json.dumps([compiler.argv, sources, versions], sort_keys=True)
+    with _lookup:
+        built = _built(digest)
+    with built.lock:
+        if built.files is None and built.error is None:
+            try:
+                built.files = _unpack(_cached(digest, functools.partial(_compile, context, compiler, product)))
+            except _BuildError as error:
+                built.error = str(error)
+    if built.files is None:
+        raise JudgeError(built.error)
+    return built.files
+
+
+def _cached(digest: str, compile_it: functools.partial[bytes]) -> bytes:
+    def fill(directory: Path) -> None:
+        (directory / _ARCHIVE).write_bytes(compile_it())
+
+    try:
+        directory = cached_directory("checkers", (digest, c_library()), fill, lambda _, error: error)
+        archive = (directory / _ARCHIVE).read_bytes()
+        if next(_builds) % _IN_MEMORY == 0:  # it looks at every directory
+            evict(directory, max_bytes=_CACHE_BYTES)
+    except OSError:  # the cache only saves time
+        return compile_it()
+    return archive
+
+
+def _compile(context: JudgeContext, compiler: Command, product: str) -> bytes:
+    limits = context.compile_limits(address_space=False)
+    limits = replace(limits, cpu_s=_TIME_FACTOR * limits.cpu_s)
+    argv = ("/bin/sh", "-c", _BUILD_AND_PACK, "build", RESULT_PATH, product, *compiler.argv)
+    execution = context.run(replace(compiler, argv=argv, limits=limits, wants_result=True))
+    if (failed := failure(execution, limits)) is not None:
+        is_final = execution.killed_by is None and execution.signal is None
+        raise (_BuildError if is_final else JudgeError)(f"does not compile: {failed[1]}")
+    return execution.result
+
+
+def _unpack(archive: bytes) -> dict[str, bytes]:
+    """The regular files of an archive that a sandbox made. None is written to this machine's disk."""
+    with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
+        streams = ((member.name.removeprefix("./"), tar.extractfile(member)) for member in tar if member.isreg())
+        return {
+            name: stream.read()
+            for name, stream in streams
+            if stream is not None and not name.startswith("/") and ".." not in name.split("/")
+        }

@@ -1,0 +1,40 @@
+"""Runs in a checker's sandbox, and calls its Python function. It imports nothing of halo-forge.
+
+Arguments: the source, the function's name, and the files whose texts the function gets. Three texts are a checker's,
+two an interactor's. The exit status is 42 for right and 43 for wrong; an exception gives 1.
+"""
+
+import io
+import os
+import runpy
+import sys
+
+
+def main() -> int:
+    """Call the function, and return the exit status."""
+    source, name, *paths = sys.argv[1:]
+    texts = []
+    for path in paths:
+        with open(path, encoding="utf-8", errors="replace", newline="") as file:
+            texts.append(file.read())
+    if hasattr(sys, "set_int_max_str_digits"):
+        sys.set_int_max_str_digits(0)
+    if isinstance(sys.stdout, io.TextIOWrapper) and isinstance(sys.stdin, io.TextIOWrapper):
+        sys.stdout.reconfigure(line_buffering=True)  # the answer waits for each line
+        sys.stdin.reconfigure(errors="replace")
+    function = runpy.run_path(source, run_name="checker")[name]
+    try:
+        is_right = function(*texts)
+    except EOFError:  # of input()
+        sys.stderr.write("the program ended before the dialogue did")
+        return 43
+    if is_right is None or isinstance(is_right, (str, tuple, list, dict)):
+        raise TypeError(f"{name} returned {is_right!r:.80}, and not True or False")
+    return 42 if is_right == 1 else 43
+
+
+if __name__ == "__main__":
+    status = main()
+    sys.stdout.flush()
+    sys.stderr.flush()
+    os._exit(status)  # threads that the function left must not delay the verdict

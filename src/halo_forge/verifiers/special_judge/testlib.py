@@ -1,0 +1,59 @@
+"""Finds testlib.h, which most checkers of Codeforces and Polygon include. It is not shipped with halo-forge.
+
+Source: Mike Mirzayanov's testlib (MIT), version 0.9.45.
+"""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import os
+from pathlib import Path
+
+from halo_forge.cache import cached_directory
+from halo_forge.errors import ToolchainError, quote_path
+
+NAME = "testlib.h"
+VARIABLE = "HALO_FORGE_TESTLIB"
+URL = "https://raw.githubusercontent.com/MikeMirzayanov/testlib/1e4e8a24c79c6bad3becbdb5a332ffc352b7d5dd/testlib.h"
+SHA256 = "bb323e3c89285214966076e0d23d5a295c5f6126da7ff198c1276ddb95ecb1a0"
+_TIMEOUT_S = 20
+
+
+def header() -> bytes:
+    """The file that `VARIABLE` names, or else the pinned version, which is fetched at its first use.
+
+    Raises:
+        ToolchainError: it can't be read or fetched.
+    """
+    if named := os.environ.get(VARIABLE):
+        path = Path(named).expanduser()
+        try:
+            return _read(path / NAME if path.is_dir() else path)
+        except OSError as error:
+            raise ToolchainError(f"{VARIABLE} names {quote_path(named)}: {error.strerror}; name {NAME}") from error
+    return _read(cached_directory("testlib", SHA256, _fetch, lambda _, error: _missing(error)) / NAME)
+
+
+@functools.cache
+def _read(path: Path) -> bytes:
+    return path.read_bytes()
+
+
+def _fetch(directory: Path) -> None:
+    import httpx  # slow to import, and hardly ever needed
+
+    try:
+        content = httpx.get(URL, timeout=_TIMEOUT_S, follow_redirects=True).raise_for_status().content
+    except httpx.HTTPError as error:
+        raise _missing(error) from error
+    if hashlib.sha256(content).hexdigest() != SHA256:
+        raise _missing("the file that came has another hash")
+    (directory / NAME).write_bytes(content)
+
+
+def _missing(why: object) -> ToolchainError:
+    reason = str(why).partition("\n")[0]
+    return ToolchainError(
+        f"a checker needs {NAME}, which could not be fetched ({reason}); set {VARIABLE} to a copy of {URL}"
+    )
