@@ -193,13 +193,14 @@ def fast_linking(compiler: str, source: str, *omitted: str) -> Warm:
     return Warm(source, compile=("/bin/sh", "-c", _PREPARE, compiler, "{source}", *omitted), product="linking/")
 
 
+ONLINE_JUDGE = "-DONLINE_JUDGE"  # as on contest judges; without it, many archived programs read their input from a file
 _SELF_TEST = '#include <stdio.h>\nint main(void) { puts("ready"); return 0; }\n'
 
 GCC = CompiledLanguage(
     language=Language.C,
     names="main.c",
     tools=(Tool("gcc", "apt install gcc libc6-dev"),),
-    compile=("{gcc}", "{flags}", "-o", "program", "{source}", "-lm"),
+    compile=("{gcc}", ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "-lm"),
     flags=("-w", "-O2"),
     compile_env=MALLOC_ENV,
     headers=Headers(
@@ -217,14 +218,14 @@ GCC = CompiledLanguage(
 CLANG = replace(
     GCC,
     tools=(Tool("clang", "apt install clang"),),
-    compile=("{clang}", "{flags}", "-o", "program", "{source}", "-lm"),
+    compile=("{clang}", ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "-lm"),
     headers=None,
     warm=None,
 )
 MINGW = replace(
     GCC,
     tools=(Tool("x86_64-w64-mingw32-gcc", "apt install gcc-mingw-w64-x86-64"),),
-    compile=("{x86_64-w64-mingw32-gcc}", "{flags}", "-o", "program.exe", "{source}", "-lm"),
+    compile=("{x86_64-w64-mingw32-gcc}", ONLINE_JUDGE, "{flags}", "-o", "program.exe", "{source}", "-lm"),
     headers=None,
     warm=None,
     product="",

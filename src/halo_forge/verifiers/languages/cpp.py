@@ -13,7 +13,7 @@ GCC = CompiledLanguage(
     language=Language.CPP,
     names="main.cpp",
     tools=(Tool("g++", "apt install g++"),),
-    compile=("{g++}", "{flags}", "-o", "program", "{source}", "-pthread"),
+    compile=("{g++}", c.ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "-pthread"),
     flags=("-w", "-O2", "-std=gnu++17"),
     compile_env=c.MALLOC_ENV,
     headers=Headers(
@@ -29,14 +29,14 @@ GCC = CompiledLanguage(
 CLANG = replace(
     GCC,
     tools=(Tool("clang++", "apt install clang"),),
-    compile=("{clang++}", "{flags}", "-o", "program", "{source}", "-pthread"),
+    compile=("{clang++}", c.ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "-pthread"),
     headers=None,
     warm=None,
 )
 MINGW = replace(
     GCC,
     tools=(Tool("x86_64-w64-mingw32-g++", "apt install g++-mingw-w64-x86-64"),),
-    compile=("{x86_64-w64-mingw32-g++}", "{flags}", "-static", "-o", "program.exe", "{source}"),
+    compile=("{x86_64-w64-mingw32-g++}", c.ONLINE_JUDGE, "{flags}", "-static", "-o", "program.exe", "{source}"),
     headers=None,
     warm=None,
     product="",

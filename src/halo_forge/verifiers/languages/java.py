@@ -57,7 +57,7 @@ _COMPILE = (
 _SELF_TEST = 'public class Ready { public static void main(String[] a) { System.out.println("ready"); } }\n'
 _RUN = (
     "{java}", *_FEW_THREADS, "-Xms16m", "-Xmx{heap_mb}m", _DEEP_STACK,
-    "-Xlog:disable", "-Xlog:all=warning:stderr", "-cp", "made",
+    "-Xlog:disable", "-Xlog:all=warning:stderr", "-DONLINE_JUDGE=true", "-cp", "made",
 )  # fmt: skip
 _SYNTAX = ClassSyntax(
     lexer=LEXER,
