@@ -54,3 +54,9 @@ def test_csc_is_preferred_if_it_is_roslyn(
     (tmp_path / "csc").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     assert MONO.installed().compiler == compiler
+
+
+def test_tests_that_are_not_valid_do_not_count_against_the_answer(judges: Judges) -> None:
+    invalid = "(new List<object>(new long[]{(long)2L}))"
+    assert outcome(judges, "List<object>", invalid, "return null;") is Outcome.JUDGE_ERROR
+    assert outcome(judges, "List<long>", LIST, "return 1;") is Outcome.COMPILE_ERROR

@@ -72,6 +72,7 @@ class CompiledVerifier:
     specs: Mapping[Language, CompiledLanguage]
     context: JudgeContext
     _toolchains: dict[Language, Toolchain] = field(default_factory=dict)
+    _faults: dict[str, str] = field(default_factory=dict)  # by the hash of a problem
     _header_caches: dict[Language, HeaderCache] = field(default_factory=dict)
 
     @property
@@ -131,6 +132,8 @@ class CompiledVerifier:
         try:
             run, files, verdict.warned = self._build(toolchain, program, stdin, limits)
         except CompileError as error:
+            if has_tests and (why := self._fault_of_tests(toolchain, problem)):
+                raise JudgeError(f"the tests of the problem do not compile with any answer: {why}") from error
             return verdict.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error))
         if has_tests:
             execution = run("")
@@ -145,6 +148,23 @@ class CompiledVerifier:
             command = run_command(toolchain, program.names, files, "", limits)
             return judge_interactive(self.context, problem, command, verdict)
         return run_cases(problem, limits, lambda case: run(case.stdin), verdict, checker_of(self.context, problem))
+
+    def _fault_of_tests(self, toolchain: Toolchain, problem: Problem) -> str:
+        """The compiler's message if tests that close the prompt's function do not compile with a stub as its body."""
+        stub = toolchain.spec.tests.stub
+        if stub is None or not (problem.prompt_is_code and str(problem.tests).lstrip().startswith("}")):
+            return ""
+        if problem.hash not in self._faults:
+            sample = Sample(problem.id, 0, stub, SampleForm.COMPLETION)
+            program = toolchain.spec.tests.join(Parts.of(problem, sample, stub, secrets.token_hex(16)))
+            try:
+                self.compile(toolchain, program.names, _files(program))
+                self._faults[problem.hash] = ""
+            except CompileError as error:
+                if error.killed_by is not None:
+                    return ""
+                self._faults[problem.hash] = str(error).partition("\n")[0]
+        return self._faults[problem.hash]
 
     def header_cache(self, language: Language) -> HeaderCache | None:
         """The precompiled headers of a language that was prepared; ``None`` if it has none."""
@@ -173,9 +193,7 @@ class CompiledVerifier:
         A language with `parses_before_running` is run on `stdin` before it is compiled: a successful run proves the
         syntax correct. The function then returns that first run.
         """
-        names, warned = program.names, False
-        source = program.source.encode("utf-8", "replace")
-        files = {names.source: source, **{name: text.encode() for name, text in program.extra_files.items()}}
+        names, files, warned = program.names, _files(program), False
         first: list[Execution] = []
 
         def run(stdin: str) -> Execution:
@@ -288,6 +306,11 @@ def run_command(
         read_only=toolchain.read_only if needs_tools else (),
         env=toolchain.env(spec.run_env, names, limits),
     )
+
+
+def _files(program: Program) -> dict[str, bytes]:
+    source = program.source.encode("utf-8", "replace")
+    return {program.names.source: source, **{name: text.encode() for name, text in program.extra_files.items()}}
 
 
 def _outcome_of_tests(

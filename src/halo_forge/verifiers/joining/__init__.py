@@ -153,12 +153,14 @@ class JoinedTests:
         join: builds the program.
         failed_assertion: matches output that only a failed assertion produces.
         compile, run: commands that replace the language's usual ones.
+        stub: a body that compiles in every function, to find tests that compile with no answer.
     """
 
     join: Callable[[Parts], Program]
     failed_assertion: re.Pattern[bytes]
     compile: tuple[str, ...] | None = None
     run: tuple[str, ...] | None = None
+    stub: str | None = None
 
 
 def _enclosing_blocks(prompt: str, lexer: Lexer) -> list[str]:

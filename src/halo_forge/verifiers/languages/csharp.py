@@ -107,7 +107,14 @@ def _roslyn(csc: Path) -> Path:
 
 
 def _compiled_by(compiler: Tool, *options: str) -> CompiledLanguage:
-    command = (f"{{{compiler.name}}}", "{flags}", *options, "-r:System.Numerics.dll", "-out:program.exe")
+    command = (
+        f"{{{compiler.name}}}",
+        "{flags}",
+        *options,
+        "-d:ONLINE_JUDGE",
+        "-r:System.Numerics.dll",
+        "-out:program.exe",
+    )
     return CompiledLanguage(
         language=Language.CSHARP,
         names="main.cs",
@@ -118,7 +125,10 @@ def _compiled_by(compiler: Tool, *options: str) -> CompiledLanguage:
         run=("{mono}", "program.exe"),
         self_test='class Program { static void Main() { System.Console.WriteLine("ready"); } }\n',
         tests=JoinedTests(
-            _join, re.compile(rb"halo-forge: assertion failed"), compile=(*command, "-main:HaloForgeEnd", "{source}")
+            _join,
+            re.compile(rb"halo-forge: assertion failed"),
+            compile=(*command, "-main:HaloForgeEnd", "{source}"),
+            stub="throw null;\n",
         ),
         run_env={"MONO_GC_PARAMS": "max-heap-size={heap_mb}m"},  # otherwise Mono crashes at the limit with status 0
         address_space=False,
