@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import shutil
 import subprocess
@@ -12,6 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from halo_forge.models.llamacpp import program
+from halo_forge.models.llamacpp.build import Build
 from weights import weights
 
 LLAMA_KEY = "sk-llama"
@@ -36,6 +39,16 @@ sys.stdin.read()
 def model_path() -> Path:
     """The weights of smollm2-135m."""
     return weights()
+
+
+def own_llama_server() -> Build:
+    """The build of llama.cpp on the PATH; the test is skipped without one."""
+    if shutil.which(program.NAME) is None:
+        pytest.skip("there is no llama-server on the PATH (conda-forge has it as llama.cpp)")
+    return _build()
+
+
+_build = functools.cache(program.build)
 
 
 @contextlib.contextmanager

@@ -11,7 +11,7 @@ from typing import TypeAlias
 
 import pytest
 
-from fixtures_models import LLAMA_KEY, llama_serving
+from fixtures_models import LLAMA_KEY, llama_serving, own_llama_server
 from halo_forge.models.base import FewShot, GenerationRequest, Sampler, SamplingSettings
 from halo_forge.models.llamacpp import LlamaCppSampler
 from halo_forge.models.openai.address import parse_address
@@ -139,11 +139,13 @@ def unpacked(model_path: Path, tmp_path_factory: pytest.TempPathFactory) -> Iter
 
 @prompts
 @both_styles
+@pytest.mark.parametrize("engine", ["llamacpp", "llama-server"])
 def test_llamacpp_says_the_same(
-    asked: Asked, style: PromptStyle, reference: Reference, model_directory: Path, unpacked: Path
+    engine: str, asked: Asked, style: PromptStyle, reference: Reference, model_directory: Path, unpacked: Path
 ) -> None:
     """With the weights in float32: with the packed ones llama.cpp rounds what goes into each product too (below)."""
-    said = answers(LlamaCppSampler(unpacked, settings_for(style), 400), asked[style])
+    build = own_llama_server() if engine == "llama-server" else None
+    said = answers(LlamaCppSampler(unpacked, settings_for(style), 400, build=build), asked[style])
     known = words(model_directory, style)
     for problem in asked[style]:
         found = parting(reference, known, problem, said[problem.id])

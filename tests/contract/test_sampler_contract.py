@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from fixtures_models import LLAMA_KEY, llama_serving
+from fixtures_models import LLAMA_KEY, llama_serving, own_llama_server
 from halo_forge.errors import EngineError
 from halo_forge.models.base import FewShot, GenerationRequest, Sampler, SamplingSettings, sample_seed
 from halo_forge.models.llamacpp import LlamaCppSampler, library
@@ -82,6 +82,10 @@ def opener(request: pytest.FixtureRequest, engine: str) -> Iterator[Opener]:
     def llama(settings: SamplingSettings) -> Sampler:
         return LlamaCppSampler(model("file", settings), settings, LONGEST_PROMPT)
 
+    def llama_server(settings: SamplingSettings) -> Sampler:
+        build = own_llama_server()
+        return LlamaCppSampler(model("file", settings), settings, LONGEST_PROMPT, build=build)
+
     def openai(settings: SamplingSettings) -> Sampler:
         address = parse_address(model("server", settings), {})
         return OpenAISampler(address, settings, key=LLAMA_KEY)
@@ -107,7 +111,7 @@ def opener(request: pytest.FixtureRequest, engine: str) -> Iterator[Opener]:
 
     openers = {
         "scripted": scripted, "llamacpp": llama, "openai": openai, "transformers": transformers, "openvino": openvino,
-        "vllm": vllm,
+        "vllm": vllm, "llama-server": llama_server,
     }  # fmt: skip
 
     def open_one(settings: SamplingSettings) -> Sampler:
@@ -119,7 +123,7 @@ def opener(request: pytest.FixtureRequest, engine: str) -> Iterator[Opener]:
         sampler.close()
 
 
-REAL = ("llamacpp", "openai", "transformers", "openvino", "vllm")
+REAL = ("llamacpp", "llama-server", "openai", "transformers", "openvino", "vllm")
 every_engine = pytest.mark.parametrize("engine", ["scripted", *REAL])
 every_model = pytest.mark.parametrize("engine", REAL)
 only_llamacpp = pytest.mark.parametrize("engine", ["llamacpp"])
@@ -389,6 +393,11 @@ def test_llama_cpp_ends_the_thinking(thinking_file: Path) -> None:
     check_thinking(lambda settings: LlamaCppSampler(thinking_file, settings, LONGEST_PROMPT))
 
 
+def test_the_users_llama_server_ends_the_thinking(thinking_file: Path) -> None:
+    build = own_llama_server()
+    check_thinking(lambda settings: LlamaCppSampler(thinking_file, settings, LONGEST_PROMPT, build=build))
+
+
 def test_llama_server_ends_the_thinking_and_sets_it_apart(thinking_file: Path) -> None:
     requests = [GenerationRequest(PROBLEMS[i], 0, 4) for i in (0, 2)]
     samples: list[list[Sample]] = []
@@ -456,12 +465,12 @@ def test_a_gpu_build_of_llama_cpp_is_not_treated_as_a_processor(
         assert len(drawn(large, *(GenerationRequest(problem, 0, 20) for problem in PROBLEMS))) == 80
 
 
-@only_llamacpp
+@pytest.mark.parametrize("engine", ["llamacpp", "llama-server"])
 def test_its_port_is_closed_to_others(opener: Opener) -> None:
     sampler = opener(SETTINGS)
     drawn(sampler, GenerationRequest(PROBLEMS[0], 0, 1))
     assert isinstance(sampler, LlamaCppSampler)
-    address = sampler._model.server.listening_address
+    address = sampler._model.address
     assert address.startswith("http://127.0.0.1:")
     with pytest.raises(urllib.error.HTTPError, match="401") as caught:
         urllib.request.urlopen(f"{address}/props")

@@ -15,7 +15,7 @@ from rich.text import Text
 from halo_forge import __version__
 from halo_forge.cli.terminal import out
 from halo_forge.cli.verbs.benchmark import FIRST_RUN
-from halo_forge.errors import SandboxError, ToolchainError, pip_install
+from halo_forge.errors import EngineUnfit, SandboxError, ToolchainError, pip_install
 from halo_forge.judge.client import default_workers
 from halo_forge.models.built_in import MODELS, cached
 from halo_forge.models.registry import EXTRAS, missing_for
@@ -154,6 +154,16 @@ def _short_version(tools: Sequence[str]) -> str:
     return "" if found is None else found[0]
 
 
+def _llama_server() -> Finding:
+    from halo_forge.models.llamacpp import program
+
+    try:
+        build = program.build()
+    except EngineUnfit:
+        return Finding("engine llama-server", "", works=False, fix="for a GPU, install llama.cpp (docs/engines.md)")
+    return Finding("engine llama-server", f"{build.version} on {', '.join(gpu.name for gpu in build.gpus) or 'CPU'}")
+
+
 def _engines() -> Iterator[Finding]:
     """A line for each engine that runs models, and one for training."""
     try:
@@ -163,6 +173,7 @@ def _engines() -> Iterator[Finding]:
     else:
         devices = ", ".join(device["name"] for device in xllamacpp.get_device_info())
         yield Finding("engine llamacpp", f"xllamacpp {version('xllamacpp')} on {devices}")
+    yield _llama_server()
     extras = [(f"engine {engine}", engine, packages[0], missing_for(engine)) for engine, packages in EXTRAS.items()]
     for what, extra, package, missing in [*extras, ("training", "train", "trl", missing_packages())]:
         if missing:

@@ -20,6 +20,7 @@ from typing import Any, Literal, Protocol, get_args
 from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.types import JSONObject, Problem, PromptStyle, Sample
 
+GGUF_ENGINES = ("llamacpp", "llama-server")  # two builds of llama.cpp: our own, and the user's
 SEED_SPACE = 2**31  # within the range of seeds that every engine accepts
 ReasoningEffort = Literal["none", "minimal", "low", "medium", "high", "xhigh", "max"]
 REASONING_EFFORTS = get_args(ReasoningEffort)

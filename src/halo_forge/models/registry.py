@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 import os
+import shutil
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from importlib import import_module
@@ -17,10 +18,11 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from halo_forge.errors import EngineUnfit, ModelError, did_you_mean, pip_install
-from halo_forge.models.base import OFF, Sampler, SamplingSettings, gc_paused, is_url, wait_briefly
+from halo_forge.models.base import GGUF_ENGINES, OFF, Sampler, SamplingSettings, gc_paused, is_url, wait_briefly
 from halo_forge.models.built_in import MODELS, BuiltInModel, cached
 from halo_forge.models.directories import is_hub_id, model_directory, models_in, short_name
 from halo_forge.models.openai.address import EXAMPLE, Address, api_key, parse_addresses
+from halo_forge.models.unused_gpu import unused_gpu
 
 _log = logging.getLogger(__name__)
 
@@ -39,7 +41,7 @@ _DIRECTORY_ENGINES = {"openvino": "OpenVinoSampler", "transformers": "Transforme
 _GPU_FILES = ("/proc/driver/nvidia/version", "/dev/kfd", "/dev/dxg")  # of CUDA's, ROCm's and WSL's drivers
 _WITH_OPTIONS = ("vllm",)
 _LATER_SETTINGS = (*OFF, "thinking", "reasoning_effort", "request_fields")  # than the interface of plug-ins
-_IN_PROCESS = ("llamacpp", "scripted", *_DIRECTORY_ENGINES)
+_IN_PROCESS = (*GGUF_ENGINES, "scripted", *_DIRECTORY_ENGINES)
 _LONGEST_SHOWN = 200
 
 
@@ -75,12 +77,17 @@ class EngineRequest:
 
 
 def _llamacpp(request: EngineRequest) -> Sampler:
-    from halo_forge.models.llamacpp import LlamaCppSampler
+    from halo_forge.models.llamacpp import LlamaCppSampler, library, program
 
     source = request.source
     assert source.path is not None
     return LlamaCppSampler(
-        source.path, request.settings, request.longest_prompt, name=source.name, longest_answer=request.longest_answer
+        source.path,
+        request.settings,
+        request.longest_prompt,
+        name=source.name,
+        longest_answer=request.longest_answer,
+        build=program.build() if source.engine == program.NAME else library.build(),
     )
 
 
@@ -135,7 +142,7 @@ def _openai(request: EngineRequest) -> Sampler:
 
 
 ENGINES: Mapping[str, Callable[[EngineRequest], Sampler]] = {
-    "llamacpp": _llamacpp,
+    **dict.fromkeys(GGUF_ENGINES, _llamacpp),
     "scripted": _scripted,
     **dict.fromkeys(_DIRECTORY_ENGINES, _directory_engine),
     SERVER: _openai,
@@ -191,8 +198,8 @@ def find_model(model: str, engine: str = AUTO) -> ModelSource:
     else:
         source = _local_or_hub_model(model)
     if engine == AUTO:
-        return source
-    able = tuple(_DIRECTORY_ENGINES) if source.engine in _DIRECTORY_ENGINES else (source.engine,)
+        return _for_gguf(source) if source.engine in GGUF_ENGINES else source
+    able = next((group for group in (GGUF_ENGINES, _DIRECTORY_ENGINES) if source.engine in group), (source.engine,))
     if engine not in able and engine in ENGINES:
         raise ModelError(f"engine {engine} cannot run '{model}'; leave --engine out to get {source.engine}")
     return replace(source, engine=engine, otherwise=None, why="")
@@ -217,12 +224,15 @@ def open_sampler(request: EngineRequest) -> Sampler:
         open_plugin: Callable[[EngineRequest], Sampler] = point.load()
         return _checked_plugin(open_plugin(request), request)
     try:
-        return _with_engine(request)
+        sampler = _with_engine(request)
     except EngineUnfit as unfit:
         if source.otherwise is None or request.options:  # the options are for the first engine
             raise
         _log.warning("%s; taken instead: engine %s", unfit, source.otherwise)
-        return _with_engine(replace(request, source=replace(source, engine=source.otherwise)))
+        sampler = _with_engine(replace(request, source=replace(source, engine=source.otherwise)))
+    if (line := unused_gpu(sampler, _gguf_has_gpu if source.engine in GGUF_ENGINES else _has_gpu)) is not None:
+        _log.warning("%s", line)
+    return sampler
 
 
 def _checked_plugin(sampler: Sampler, request: EngineRequest) -> Sampler:
@@ -243,6 +253,23 @@ def _with_engine(request: EngineRequest) -> Sampler:
         raise EngineUnfit(
             f"engine {engine} cannot be imported ({error}); run: {pip_install('--upgrade', package)}"
         ) from error
+
+
+def _for_gguf(source: ModelSource) -> ModelSource:
+    """A GGUF file goes to the user's llama-server if that has a GPU and our own build has none."""
+    if shutil.which("llama-server") is None:
+        return source
+    from halo_forge.models.llamacpp import library, program
+
+    if not program.gpus() or library.gpus():
+        return source
+    return replace(source, engine=program.NAME, why=f"{source.why}; this build has a GPU", otherwise=source.engine)
+
+
+def _gguf_has_gpu() -> bool:
+    from halo_forge.models.llamacpp import library, program
+
+    return bool(library.gpus() or program.gpus())
 
 
 def _for_weights(name: str, why: str, path: Path | None = None, hub_id: str | None = None) -> ModelSource:

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import asdict, replace
 from typing import Any
 
+from halo_forge.models.base import GGUF_ENGINES
 from halo_forge.problems.base import ProblemSet
 from halo_forge.runs.events import Listener, Note
 from halo_forge.store import RunStore
@@ -82,6 +83,8 @@ def generation_settings(settings: JSONObject) -> JSONObject:
         parts = str(model.get("engine_version")).split(_THEN)[0].split(", ")
         runs_as = [part for part in parts if not _VERSION.fullmatch(part) and part not in _MAY_BE_OLLAMA]
         model = {**{key: model.get(key) for key in keys}, "runs as": runs_as}
+        if model["engine"] in GGUF_ENGINES:  # `auto` changes to the other build once that has a GPU
+            model["engine"] = GGUF_ENGINES[0]
     sampling = dict(as_object(settings.get("sampling")))
     if isinstance(shots := sampling.get("few_shot"), dict):
         sampling["few_shot"] = {name: value for name, value in shots.items() if name != "name"}

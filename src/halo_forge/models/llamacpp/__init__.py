@@ -1,4 +1,7 @@
-"""Engine ``llamacpp``: `sampler` generates, and `library` is llama.cpp itself, inside this process."""
+"""Engines ``llamacpp`` and ``llama-server``.
+
+`sampler` generates with a `build` of llama.cpp: `library` inside this process, or the user's `program`.
+"""
 
 from halo_forge.models.llamacpp.library import same_tokens, tokenize
 from halo_forge.models.llamacpp.sampler import LlamaCppSampler

@@ -8,21 +8,20 @@ from __future__ import annotations
 
 import os
 import secrets
+import threading
+from collections.abc import Callable
 from contextlib import closing
-from dataclasses import dataclass
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-import httpx
-
-from halo_forge.errors import EngineError, ModelError, first_line
+from halo_forge.errors import ModelError
 from halo_forge.models.base import wait_briefly
 from halo_forge.models.gguf import read_header
+from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel
 from halo_forge.types import JSONObject
 
 _TOKENS_CONTEXT = 256  # context of a server that only tokenizes
-_PATIENCE_S = 60
 # A request for a completion cannot say that its prompt has opened the thinking. So every request counts as beginning
 # with this text, which the model never sees, and such a request names it as its opening mark.
 ALWAYS_OPENED = "(opened by the chat template)"
@@ -35,12 +34,6 @@ _PROBE = (
     "    if x != None and x >= 0x1F: print(f\"{x}\")\nI'LL we'Ve  \u00a0 🙂 CamelCase snake_case 1,000.50 \n"
     "    42,  7\n\n        100000 # numbers behind spaces\n\t\t3  )  ²½٣  ...  \n"
 )
-
-
-@dataclass(frozen=True, slots=True)
-class Gpu:
-    name: str  # llama.cpp's, such as CUDA0 or Vulkan0
-    free_bytes: int
 
 
 def gpus() -> list[Gpu]:
@@ -78,7 +71,7 @@ def parameters(path: Path, context: int, slots: int, *, on_gpu: bool) -> Any:
     return params
 
 
-class LoadedModel:
+class LoadedModel(RunningModel):
     """A GGUF file in a running server.
 
     Attributes:
@@ -100,36 +93,24 @@ class LoadedModel:
                 f"llama.cpp cannot load {path}: the file is damaged, its kind ({read_header(path).architecture}) is "
                 f"unknown to xllamacpp {version('xllamacpp')}, or memory is short"
             ) from error
-        self._client = httpx.Client(
-            base_url=self.server.listening_address,
-            headers={"Authorization": f"Bearer {key}"},
-            timeout=_PATIENCE_S,
-            limits=httpx.Limits(max_keepalive_connections=0),  # an idle connection delays the server's end by seconds
-            trust_env=False,
-        )
+        super().__init__(self.server.listening_address, key)
 
-    def tokenize(self, text: str) -> list[tuple[int, str]]:
-        """The id and the text of each token. Special tokens are parsed, but none is added."""
-        answer = self._post("/tokenize", {"content": text, "parse_special": True, "with_pieces": True})
-        return [(token["id"], str(token["piece"])) for token in answer.raise_for_status().json()["tokens"]]
-
-    def render(self, messages: list[dict[str, str]], arguments: JSONObject, whose: str) -> str:
-        """The text that the chat template makes of `messages`, with these variables, up to what the model writes."""
-        answer = self._post("/apply-template", {"messages": messages, "chat_template_kwargs": arguments})
-        if answer.is_error:
-            reason = str(answer.json()["error"]["message"]).strip().splitlines()[-1]  # after an excerpt of the template
-            raise ModelError(f"the chat template refused {whose}: {reason}")
-        return str(answer.json()["prompt"])
+    def generate(self, body: JSONObject, receive: Callable[[JSONObject], bool]) -> None:
+        (self.server.handle_chat_completions if "messages" in body else self.server.handle_completions)(body, receive)
 
     def close(self) -> None:
-        self._client.close()
+        super().close()
         self.server = None
 
-    def _post(self, route: str, body: JSONObject) -> httpx.Response:
-        try:
-            return self._client.post(route, json=body)
-        except httpx.HTTPError as error:
-            raise EngineError(f"llama.cpp does not answer at {route}: {first_line(error)}") from error
+
+def build() -> Build:
+    """The build that is installed with halo-forge."""
+    found = tuple(gpus())
+
+    def load(path: Path, context: int, slots: int, cancel: threading.Event) -> LoadedModel:
+        return LoadedModel(path, context, slots, on_gpu=bool(found))
+
+    return Build("llamacpp", "xllamacpp", version("xllamacpp"), found, load, is_pinned=True)
 
 
 def tokenize(path: Path, text: str) -> list[int]:

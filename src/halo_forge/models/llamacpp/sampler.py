@@ -28,17 +28,17 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from functools import partial
-from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
 from halo_forge import thinking
 from halo_forge.cache import file_sha256
-from halo_forge.errors import EngineError
+from halo_forge.errors import Cancelled, EngineError
 from halo_forge.models import prompting
 from halo_forge.models.base import OFF, GenerationRequest, ModelInfo, SamplingSettings, sample_seed, split_requests
 from halo_forge.models.gguf import read_header
 from halo_forge.models.llamacpp import library
+from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel
 from halo_forge.models.llamacpp.stream import Stream
 from halo_forge.models.request_pool import ThreadRequestPool
 from halo_forge.types import JSONObject, Problem, PromptStyle, Sample
@@ -54,11 +54,11 @@ _DEFAULT_CONTEXT = 4096  # if the file does not give one
 class LlamaCppSampler:
     def __init__(
         self, path: Path, settings: SamplingSettings, longest_prompt: int, *, name: str | None = None,
-        longest_answer: int | None = None,
+        longest_answer: int | None = None, build: Build | None = None,
     ) -> None:  # fmt: skip
         """Read the file's header. The weights are loaded with the first sample.
 
-        The arguments are those of `halo_forge.models.registry.EngineRequest`.
+        The arguments are those of `halo_forge.models.registry.EngineRequest`, and the build; by default our own.
         """
         self._path = path
         self._settings = settings
@@ -67,7 +67,8 @@ class LlamaCppSampler:
         # a token has at least one byte
         longest = prompting.max_sequence_length(longest_prompt, settings, longest_answer)
         self._context = min(longest, header.context_length or _DEFAULT_CONTEXT)
-        gpus = library.gpus()
+        self._build = build = library.build() if build is None else build
+        gpus = build.gpus
         self.on_processors = not gpus
         self._slots = _slots(self._context * header.cache_bytes_per_token, path.stat().st_size, gpus)
         chats = header.has_chat_template
@@ -76,12 +77,12 @@ class LlamaCppSampler:
         self.info = ModelInfo(
             name=path.stem if name is None else name,
             source=str(path),
-            engine="llamacpp",
-            engine_version=f"xllamacpp{backend} {version('xllamacpp')}",
+            engine=build.engine,
+            engine_version=f"{build.program}{backend} {build.version}",
             sha256=file_sha256(path),
-            deterministic=not (gpus or header.has_plain_floats),
+            deterministic=build.is_pinned and not (gpus or header.has_plain_floats),
         )
-        self._model: library.LoadedModel | None = None
+        self._model: RunningModel | None = None
         self._mark_tokens: dict[thinking.Marks, list[str]] = {}
         self._parser_knows_think = False
 
@@ -91,7 +92,10 @@ class LlamaCppSampler:
         if first is None or cancel.is_set():
             return
         if self._model is None:
-            self._model = self._load()
+            try:
+                self._model = self._load(cancel)
+            except Cancelled:
+                return
         groups = itertools.chain.from_iterable(map(self._split, itertools.chain([first], source)))
         yield from ThreadRequestPool(groups, partial(self._answer, self._model), self._slots, cancel).samples()
 
@@ -100,20 +104,24 @@ class LlamaCppSampler:
             self._model.close()
         self._model = None
 
-    def _load(self) -> library.LoadedModel:
-        model = library.LoadedModel(self._path, self._context, self._slots, on_gpu=not self.on_processors)
+    def _load(self, cancel: threading.Event) -> RunningModel:
+        model = self._build.load(self._path, self._context, self._slots, cancel)
         with ExitStack() as on_failure:
             on_failure.callback(model.close)
             prompting.check_switches(self._settings, model.render, self.info.name)
             self._mark_tokens = _mark_tokens(model)
-            if self._settings.think_budget is not None and thinking.THINK.end in self._template:
+            if (
+                self._build.is_pinned
+                and self._settings.think_budget is not None
+                and thinking.THINK.end in self._template
+            ):
                 self._parser_knows_think = _parser_sees_opening(model, self._settings.template_arguments)
             on_failure.pop_all()
         return model
 
     def _split(self, request: GenerationRequest) -> Iterator[GenerationRequest]:
-        """Requests for llama.cpp. One of them can only be ended as a whole."""
-        size = 1 if self._own_stops(request.problem) else min(_GROUP, self._slots)
+        """Requests for llama.cpp. One of them can only be ended as a whole, and older builds have no ``n``."""
+        size = 1 if self._own_stops(request.problem) or not self._build.is_pinned else min(_GROUP, self._slots)
         return split_requests([request], lambda: size)
 
     def _own_stops(self, problem: Problem) -> tuple[str, ...]:
@@ -122,7 +130,7 @@ class LlamaCppSampler:
         return prompting.stop_sequences(problem, self._settings, self._style) if may_think else ()
 
     def _answer(
-        self, model: library.LoadedModel, request: GenerationRequest, begun: Callable[[], None],
+        self, model: RunningModel, request: GenerationRequest, begun: Callable[[], None],
         deliver: Callable[[Sample], None], stopped: Callable[[], bool],
     ) -> None:  # fmt: skip
         """Process one request to its end (see `halo_forge.models.request_pool.AnswerRequest`)."""
@@ -146,9 +154,8 @@ class LlamaCppSampler:
                 caught.append(error)
             return bool(caught) or stopped() or (bool(stream.stops) and not stream.missing)
 
-        handle = model.server.handle_chat_completions if "messages" in body else model.server.handle_completions
         try:
-            handle(body, receive)
+            model.generate(body, receive)
         except Exception as error:
             raise EngineError(f"llama.cpp failed on problem '{problem.id}': {error}") from error
         if caught:
@@ -182,7 +189,7 @@ class LlamaCppSampler:
             "stream_options": {"include_usage": True},
         }
 
-    def _prompt(self, model: library.LoadedModel, problem: Problem) -> tuple[JSONObject, str]:
+    def _prompt(self, model: RunningModel, problem: Problem) -> tuple[JSONObject, str]:
         """The fields for the prompt and the budget, and the opening mark that has to be put before the text."""
         settings = self._settings
         if self._style is PromptStyle.COMPLETION:
@@ -192,6 +199,9 @@ class LlamaCppSampler:
         opened = thinking.opened_by(prompt)
         if settings.think_budget is None:
             return {"prompt": prompt}, opened
+        if not self._build.is_pinned:  # it takes a budget only for a chat, in the marks that its own parser knows
+            chat = {"messages": messages, "chat_template_kwargs": settings.template_arguments}
+            return {**chat, "thinking_budget_tokens": settings.think_budget}, opened
         marks = thinking.marks_of(opened) or max(  # llama.cpp can watch for one form only
             thinking.MARKS, key=lambda m: (m.end in self._template) + (m.start in prompt) + (m in self._mark_tokens)
         )
@@ -207,7 +217,7 @@ class LlamaCppSampler:
         return {"prompt": prompt, **budget}, opened
 
 
-def _mark_tokens(model: library.LoadedModel) -> dict[thinking.Marks, list[str]]:
+def _mark_tokens(model: RunningModel) -> dict[thinking.Marks, list[str]]:
     """The forms of thinking for which the model has tokens, with these tokens. llama.cpp would drop special ones.
 
     Those of other forms stay out, because one of them may be the model's EOS, as ``<|end|>`` is for Phi.
@@ -219,18 +229,18 @@ def _mark_tokens(model: library.LoadedModel) -> dict[thinking.Marks, list[str]]:
     return {m: tokens(m.start + m.between + m.end) for m in thinking.MARKS if tokens(m.start + m.end)}
 
 
-def _parser_sees_opening(model: library.LoadedModel, arguments: JSONObject) -> bool:
+def _parser_sees_opening(model: RunningModel, arguments: JSONObject) -> bool:
     """Whether llama.cpp's parser of chat answers notices it if the template opens the thinking."""
     messages = [{"role": "user", "content": "?"}]
     if not thinking.opened_by(model.render(messages, arguments, "a question")):
         return True
-    reply = model.server.handle_chat_completions(
-        {"messages": messages, "chat_template_kwargs": arguments, "max_tokens": 1}
-    )
+    reply = model.post(
+        "/v1/chat/completions", {"messages": messages, "chat_template_kwargs": arguments, "max_tokens": 1}
+    ).json()
     return any(thinking.thinks(choice["message"]["content"]) for choice in reply.get("choices", ()))
 
 
-def _slots(slot_bytes: int, weight_bytes: int, gpus: Sequence[library.Gpu]) -> int:
+def _slots(slot_bytes: int, weight_bytes: int, gpus: Sequence[Gpu]) -> int:
     """The number of concurrent samples: as many as are fast and have room for their keys and values."""
     most, room = _SLOTS, _CACHE_SHARE * os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
     if gpus:

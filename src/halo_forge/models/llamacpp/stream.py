@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
+from halo_forge import thinking
 from halo_forge.errors import EngineError
 from halo_forge.models import prompting
 from halo_forge.models.base import GenerationRequest, sample_seed
@@ -55,7 +56,8 @@ class Stream:
             offset = choice["index"]
             pieces = self._pieces[offset]
             if text := choice["delta"].get("content") if "delta" in choice else choice.get("text"):
-                pieces.append(text if pieces else self.opened + text)
+                has_opening = pieces or ("delta" in choice and thinking.thinks(text))  # some chat parsers put it there
+                pieces.append(text if has_opening else self.opened + text)
                 if self.stops and (cut := self._cut(pieces)) is not None:
                     counts = chunk["timings"]
                     self._finish(offset, FinishReason.STOP, counts["predicted_n"], counts["prompt_n"], cut)

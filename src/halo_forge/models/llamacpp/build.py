@@ -1,0 +1,96 @@
+"""What `sampler` needs of a build of llama.cpp, whether it runs inside this process or as a program of the user's."""
+
+from __future__ import annotations
+
+import threading
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Protocol
+
+import httpx
+
+from halo_forge.errors import EngineError, ModelError, first_line
+from halo_forge.types import JSONObject
+
+_PATIENCE_S = 60
+
+
+@dataclass(frozen=True, slots=True)
+class Gpu:
+    name: str  # llama.cpp's, such as CUDA0 or Vulkan0
+    free_bytes: int
+
+
+class RunningModel(ABC):
+    """A GGUF file in a running server, which listens on loopback and takes only `key`."""
+
+    def __init__(self, address: str, key: str) -> None:
+        self.address = address
+        self._client = httpx.Client(
+            base_url=address,
+            headers={"Authorization": f"Bearer {key}"},
+            timeout=_PATIENCE_S,
+            limits=httpx.Limits(max_keepalive_connections=0),  # an idle connection delays the server's end by seconds
+            trust_env=False,
+        )
+
+    @abstractmethod
+    def generate(self, body: JSONObject, receive: Callable[[JSONObject], bool]) -> None:
+        """Send a request for a streamed completion or chat. `receive` gets each chunk, and returns True to end it."""
+
+    def tokenize(self, text: str) -> list[tuple[int, str]]:
+        """The id and the text of each token. Special tokens are parsed, but none is added."""
+        answer = self.post("/tokenize", {"content": text, "parse_special": True, "with_pieces": True})
+        return [(token["id"], str(token["piece"])) for token in answer.raise_for_status().json()["tokens"]]
+
+    def render(self, messages: list[dict[str, str]], arguments: JSONObject, whose: str) -> str:
+        """The text that the chat template makes of `messages`, with these variables, up to what the model writes."""
+        answer = self.post("/apply-template", {"messages": messages, "chat_template_kwargs": arguments})
+        if answer.is_error:
+            reason = str(answer.json()["error"]["message"]).strip().splitlines()[-1]  # after an excerpt of the template
+            raise ModelError(f"the chat template refused {whose}: {reason}")
+        return str(answer.json()["prompt"])
+
+    def close(self) -> None:
+        self._client.close()
+
+    def post(self, route: str, body: JSONObject) -> httpx.Response:
+        """The server's answer to a request that takes little time."""
+        try:
+            return self._client.post(route, json=body)
+        except httpx.HTTPError as error:
+            raise EngineError(f"llama.cpp does not answer at {route}: {self.why_silent(error)}") from error
+
+    def why_silent(self, error: httpx.HTTPError) -> str:
+        """The reason for a request that got no answer."""
+        return first_line(error)
+
+
+@dataclass(frozen=True, slots=True)
+class Build:
+    """A build of llama.cpp.
+
+    Attributes:
+        engine: the name of the engine that uses it.
+        program: its name in the engine's version, before `version`.
+        is_pinned: whether halo-forge installs it, and so knows that it has the newest request fields.
+    """
+
+    engine: str
+    program: str
+    version: str
+    gpus: tuple[Gpu, ...]
+    load: Loader
+    is_pinned: bool
+
+
+class Loader(Protocol):
+    def __call__(self, path: Path, context: int, slots: int, cancel: threading.Event) -> RunningModel:
+        """Start a server with `slots` slots of `context` tokens each.
+
+        Raises:
+            ModelError: the file cannot be loaded.
+            Cancelled: `cancel` was set.
+        """

@@ -1,0 +1,208 @@
+"""The user's own ``llama-server`` on the ``PATH`` (Vulkan, ROCm, CUDA), as a process that ends with the run.
+
+It listens on loopback and takes only a random key, which it gets through its environment.
+
+Limits: the user's ``LLAMA_ARG_*`` variables are not passed on, because they could change the text without a trace in
+the result. For other options, start the server yourself and give its URL to ``--model``.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import secrets
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import threading
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from functools import partial
+from pathlib import Path
+
+import httpx
+
+from halo_forge.errors import Cancelled, EngineError, EngineUnfit, ModelError, first_line, last_line
+from halo_forge.models.base import wait_briefly
+from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel
+from halo_forge.types import JSONObject
+
+NAME = "llama-server"
+_ASKING_S = 60.0  # a GPU's driver may take long to start
+_BLAS_BATCH = 32  # from so many tokens on, a build with BLAS rounds otherwise, and a text would depend on its batch
+_POLL_S = 0.05
+_ENDING_S = 5.0  # between the end of a server's connections and its own
+_PORTS = 3  # that are tried, since another program may take a free one first
+_LOG_TAIL_BYTES = 16_384
+_DEVICE = re.compile(r"^\s+(\w+): (.*) \((\d+) MiB, (\d+) MiB free\)", re.MULTILINE)
+_NO_GPU = re.compile(r"^(CPU|BLAS|RPC)|llvmpipe")
+_CAUSE = re.compile(r"error|failed|out of memory|unknown|invalid|couldn't", re.IGNORECASE)
+# Runs the server beside a shell that kills their process group when its standard input ends. Only this process holds
+# the other end, so that happens however it ends. PR_SET_PDEATHSIG would act when the starting thread ends, and would
+# miss a server behind a wrapper script.
+_TIED_TO_STDIN = 'exec 3<&0; (read -r _ <&3; kill -KILL 0) & exec "$@" </dev/null 3<&-'
+
+
+def build() -> Build:
+    """The build on the ``PATH``.
+
+    Raises:
+        EngineUnfit: there is none, or it does not start.
+    """
+    program = shutil.which(NAME)
+    if program is None:
+        raise EngineUnfit(f"there is no {NAME} on the PATH; install llama.cpp (docs/engines.md), or leave --engine out")
+    stated = re.search(r"^version: (.*)", _output(program, "--version"), re.MULTILINE)
+    version = "-".join(re.findall(r"[\w.]+", stated[1])) if stated else "0"
+    found = tuple(
+        Gpu(name, int(free_mb) << 20)
+        for name, about, total_mb, free_mb in _DEVICE.findall(_output(program, "--list-devices"))
+        if int(total_mb) and not _NO_GPU.search(f"{name} {about}")
+    )
+    return Build(NAME, NAME, version, found, partial(_load, program, on_gpu=bool(found)), is_pinned=False)
+
+
+def gpus() -> tuple[Gpu, ...]:
+    """The GPUs that the build on the ``PATH`` lists; none if there is no build that works."""
+    try:
+        return build().gpus
+    except EngineUnfit:
+        return ()
+
+
+class _StartedModel(RunningModel):
+    """A server that may still be loading."""
+
+    def __init__(self, command: list[str]) -> None:
+        with socket.socket() as probe:
+            probe.bind(("127.0.0.1", 0))
+            port = probe.getsockname()[1]
+        key, self._alias = secrets.token_hex(16), secrets.token_hex(8)
+        super().__init__(f"http://127.0.0.1:{port}", key)
+        self._log = tempfile.TemporaryFile()  # noqa: SIM115
+        listening = ["--host", "127.0.0.1", "--port", str(port), "--alias", self._alias]
+        self.process = subprocess.Popen(
+            ["/bin/sh", "-c", _TIED_TO_STDIN, NAME, *command, *listening],
+            stdin=subprocess.PIPE,
+            stdout=self._log,
+            stderr=self._log,
+            env={**_environment(), "LLAMA_API_KEY": key},
+            start_new_session=True,  # Ctrl-C is for halo-forge, which then ends the server
+        )
+
+    def wait_until_loaded(self, cancel: threading.Event) -> bool:
+        """False if the server ends instead. Its alias shows that no other program answers on the port."""
+        while self.process.poll() is None:
+            with suppress(httpx.HTTPError):
+                if self._alias in self._client.get("/v1/models").text and self._client.get("/health").is_success:
+                    return True
+            if cancel.wait(_POLL_S):
+                raise Cancelled("stopped")
+        return False
+
+    def generate(self, body: JSONObject, receive: Callable[[JSONObject], bool]) -> None:
+        route = "/v1/chat/completions" if "messages" in body else "/v1/completions"
+        try:
+            # No timeout: a long prompt takes as long as it takes, and a server that dies closes the connection.
+            with self._client.stream("POST", route, json=body, timeout=None) as response:
+                if response.is_error:
+                    receive(json.loads(response.read()))
+                    return
+                rest = b""
+                for chunk in response.iter_bytes():
+                    *lines, rest = (rest + chunk).split(b"\n")
+                    if any(receive(json.loads(line[5:])) for line in lines if line.startswith(b"data: {")):
+                        return
+        except httpx.HTTPError as error:
+            raise EngineError(self.why_silent(error)) from error
+
+    def why_silent(self, error: httpx.HTTPError) -> str:
+        with suppress(subprocess.TimeoutExpired):
+            self.process.wait(_ENDING_S)
+        return super().why_silent(error) if self.process.poll() is None else self.why_ended()
+
+    def why_ended(self) -> str:
+        """How the server ended, with the line of its log that says why."""
+        status = self.process.returncode
+        if status < 0:
+            return f"{NAME} was ended by {signal.Signals(-status).name}; is memory short?"
+        descriptor = self._log.fileno()
+        tail = os.pread(descriptor, _LOG_TAIL_BYTES, max(0, os.fstat(descriptor).st_size - _LOG_TAIL_BYTES))
+        causes = filter(_CAUSE.search, tail.decode(errors="replace").splitlines())
+        return f"{NAME} ended with status {status}: {' '.join(next(causes, last_line(tail)).split())}"
+
+    def close(self) -> None:
+        assert self.process.stdin is not None
+        if self.process.stdin.closed:
+            return
+        with suppress(ProcessLookupError):
+            os.killpg(self.process.pid, signal.SIGKILL)  # it has nothing to save
+        self.process.stdin.close()
+        self.process.wait()
+        with suppress(ChildProcessError):  # a process that has opened a sandbox inherits the orphans
+            while True:
+                os.waitpid(-self.process.pid, 0)
+        self._log.close()
+        super().close()
+
+
+def _load(program: str, path: Path, context: int, slots: int, cancel: threading.Event, *, on_gpu: bool) -> RunningModel:
+    command = [program, "--model", str(path), "--ctx-size", str(context * slots), "--parallel", str(slots)]
+    command += _options(_output(program, "--help"), on_gpu=on_gpu)
+    for _ in range(_PORTS):
+        with ExitStack() as on_failure:
+            model = _StartedModel(command)
+            on_failure.callback(model.close)
+            if model.wait_until_loaded(cancel):
+                on_failure.pop_all()
+                return model
+            why = model.why_ended()
+        if "bind" not in why:
+            break
+    raise ModelError(f"{program} cannot load {path} ({why}); update llama.cpp, or add --engine llamacpp")
+
+
+def _options(help_text: str, *, on_gpu: bool) -> list[str]:
+    """The settings of `halo_forge.models.llamacpp.library.parameters`, as far as this version has options for them."""
+    wanted: dict[str, list[str]] = {
+        "--jinja": [],
+        "--reasoning-format": ["none"],
+        "--no-kv-unified": [],
+        "--no-context-shift": [],
+        "--cache-ram": ["0"],
+        "--no-warmup": [],
+        "--no-ui" if "--no-ui" in help_text else "--no-webui": [],
+    }
+    if not on_gpu:
+        wanted["--threads"] = [str(len(os.sched_getaffinity(0)))]
+        wanted["--ubatch-size"] = [str(_BLAS_BATCH - 1)]
+        wanted |= {"--flash-attn": ["off"]} if "--flash-attn [on" in help_text else {}
+    elif "--fit" not in help_text:  # newer versions put as much on the GPU as fits, older ones nothing
+        wanted["--n-gpu-layers"] = ["999"]
+    return [word for option, values in wanted.items() if option in help_text for word in (option, *values)]
+
+
+def _environment() -> dict[str, str]:
+    wait_briefly()
+    return {name: value for name, value in os.environ.items() if not name.startswith(("LLAMA_ARG_", "LLAMA_LOG_"))}
+
+
+def _output(program: str, option: str) -> str:
+    try:
+        done = subprocess.run(
+            [program, option],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            env=_environment(),
+            timeout=_ASKING_S,
+            check=False,
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise EngineUnfit(f"{program} does not start ({first_line(error)}); install llama.cpp again") from error
+    if done.returncode:
+        raise EngineUnfit(f"{program} {option} fails ({last_line(done.stdout)}); install a current llama.cpp")
+    return done.stdout.decode(errors="replace")
