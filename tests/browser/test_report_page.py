@@ -235,7 +235,7 @@ def test_without_a_mouse(browser: Any, folder: Path) -> None:
     page = Watched.opened(browser, folder / "two.html")
     tab = page.tab
     tab.keyboard.press("Tab")
-    expect(tab.get_by_role("link", name="Skip to the samples")).to_be_focused()
+    expect(tab.get_by_role("link", name="Go to the samples")).to_be_focused()
     tab.keyboard.press("Enter")
     tab.get_by_role("button", name="HumanEval/0", exact=True).focus()
     tab.keyboard.press("Tab")
@@ -338,4 +338,27 @@ def test_the_page_of_a_run_of_raft(browser: Any, tmp_path: Path, width: int) -> 
     tab.get_by_text("How this was made").click()
     expect(tab.locator("table.settings")).to_contain_text("training.epochs")
     tab.locator("#theme").click()
+    page.check()
+
+
+@pytest.mark.parametrize("width", [390, 1280])
+def test_a_loss_on_two_benchmarks_and_the_way_to_its_samples(browser: Any, tmp_path: Path, width: int) -> None:
+    for benchmark in ("one", "two"):
+        (tmp_path / benchmark).mkdir()
+        for size, file in enumerate(make_runs(tmp_path / benchmark, 2), 1):
+            data = json.loads(file.read_text())
+            data["run"]["problems"]["name"], data["run"]["model"]["size_bytes"] = benchmark, size * 10**9
+            file.write_text(json.dumps(data))
+    halo_forge(tmp_path, "benchmark", "report", ".", "--baseline", "tuned", "--html", "page.html")
+    page = Watched.opened(browser, tmp_path / "page.html", viewport={"width": width, "height": 700})
+    tab = page.tab
+    assert tab.evaluate("document.documentElement.scrollWidth") == width
+    expect(tab.locator(".badge")).to_have_text(["worse", "worse"])
+    expect(tab.locator(".badge").first).to_have_css("color", "rgb(179, 38, 30)")
+    assert tab.locator("#resources circle").count() >= 2
+    tab.get_by_role("link", name="Go to the samples").click()
+    expect(tab.locator("#h-samples")).to_be_in_viewport()
+    tab.get_by_label("Category").select_option("two")
+    tab.get_by_role("button", name="two: HumanEval/0", exact=True).click()
+    expect(tab.locator("dialog")).to_contain_text("has_close_elements")
     page.check()

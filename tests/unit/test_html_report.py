@@ -18,7 +18,7 @@ from comparing import changed, result
 from halo_forge.comparison.build import build_comparison
 from halo_forge.comparison.types import Comparison
 from halo_forge.problems.jsonl import CUT, StoredProblem
-from halo_forge.report.figures import curves, outcome_counts
+from halo_forge.report.chart_data import curves, outcome_counts
 from halo_forge.report.html import to_html
 from halo_forge.report.html.charts import Line, line_chart, outcome_chart, pass_at_k_chart
 from halo_forge.report.html.packing import LARGEST_BYTES, Packed, pack
@@ -215,3 +215,12 @@ def test_hardware_that_was_measured() -> None:
 @pytest.mark.parametrize("value", [None, {}, {"series": {"memory_gb": [1]}}])
 def test_no_hardware(value: object) -> None:
     assert b'id="hardware"' not in to_html(one(hardware=value), [Evidence()])
+
+
+def test_a_loss_is_named_and_marked_as_one() -> None:
+    results = [result("base", [(1, 1)] * 20), result("new", [(1, 0)] * 20)]
+    loss, gain = (to_html(build_comparison(results, name, (1,)), [Evidence()] * 2).decode() for name in ("base", "new"))
+    assert "<h1>new is worse than base: -100.0 pts" in loss
+    assert 'class="badge worse"' in loss
+    assert 'class="badge better"' not in loss
+    assert 'class="badge better"' in gain

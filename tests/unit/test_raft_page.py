@@ -141,7 +141,7 @@ def test_a_chart_of_rates_has_a_dot_for_each_and_lines_for_intervals() -> None:
     chart = ET.fromstring(rates_chart("t", [("a", [("x", known), ("y", alone)]), ("b", [("x", unknown)])], "below"))
     dots = chart.findall("circle")
     assert [dot.findtext("title") for dot in dots] == ["a, x: 50.0% (40.0% to 60.0%)", "a, y: 20.0% (n/a)"]
-    assert [line.attrib["class"] for line in chart.findall("line") if "curve" in line.attrib["class"]] == ["curve m0"]
+    assert [line.attrib["class"] for line in chart.findall("line") if "curve" in line.attrib["class"]] == ["curve r0"]
     assert float(dots[0].attrib["cy"]) < float(dots[1].attrib["cy"])
     assert rates_chart("t", [("b", [("x", unknown)])], "below") == ""
 

@@ -11,10 +11,10 @@ from pathlib import Path
 from halo_forge.cli.reporting import files_of, write_reports
 from halo_forge.cli.terminal import err, note, out
 from halo_forge.cli.verbs.benchmark import CompareOptions
-from halo_forge.comparison import Comparison, Rule, gather, side_by_side
+from halo_forge.comparison import Comparison, Leaderboard, Rule, gather, tabulate
 from halo_forge.errors import StoreError, UserError, quote_path
-from halo_forge.report.comparison_formats import to_csv, to_json, to_latex, to_markdown
-from halo_forge.report.comparison_terminal import gate_texts, render
+from halo_forge.report import comparison_formats, comparison_terminal, leaderboard_formats, leaderboard_terminal
+from halo_forge.report.comparison_terminal import gate_texts
 from halo_forge.result import Result
 from halo_forge.results.result_file import is_comparison
 from halo_forge.runs.fields import ks_as_given, parse_metrics
@@ -38,11 +38,9 @@ def compare_results(options: CompareOptions) -> int:
     page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
     if output is not None and page is not None and output.resolve() == page.resolve():
         raise UserError(f"--output and --html both name {quote_path(str(output))}; give them two files")
-    comparison = side_by_side(
-        results, baseline=options.baseline, ks=ks, metrics=metrics, force=options.force, rule=rule
-    )
+    comparison = tabulate(results, baseline=options.baseline, ks=ks, metrics=metrics, force=options.force, rule=rule)
     if output is not None:
-        write_file(output, encode_document(to_json(comparison)))
+        write_file(output, _as_text(comparison, "json").encode())
     try:
         _print(comparison, "json" if options.output == "-" else options.format_)
     except BrokenPipeError:
@@ -74,24 +72,33 @@ def _checked_output(output: Path, results: Sequence[Result]) -> Path:
     return output
 
 
-def _print(comparison: Comparison, output_format: str) -> None:
+def _as_text(comparison: Comparison | Leaderboard, output_format: str) -> str:
+    formats = leaderboard_formats if isinstance(comparison, Leaderboard) else comparison_formats
+    written = getattr(formats, f"to_{output_format}")(comparison)
+    return written if isinstance(written, str) else encode_document(written).decode()
+
+
+def _print(comparison: Comparison | Leaderboard, output_format: str) -> None:
     console = out()
     if output_format == "table":
         console.print()
         if not console.is_terminal:
             console.width = _UNBOUNDED  # a pipe or a file has no width
-        console.print(render(comparison, console), soft_wrap=not console.is_terminal)
+        if isinstance(comparison, Leaderboard):
+            shown = leaderboard_terminal.render(comparison, console)
+        else:
+            shown = comparison_terminal.render(comparison, console)
+        console.print(shown, soft_wrap=not console.is_terminal)
         console.print()
         return
-    if output_format == "json":
-        text = encode_document(to_json(comparison)).decode()
-    else:
-        text = {"csv": to_csv, "markdown": to_markdown, "latex": to_latex}[output_format](comparison)
-    console.file.write(text)
+    console.file.write(_as_text(comparison, output_format))
     console.file.flush()
     if not console.is_terminal:  # the output went to a file, so the log would not say why the job failed
         for outcome in gate_texts(comparison):
             err().print(outcome, soft_wrap=True)
+    if output_format == "csv" and isinstance(comparison, Leaderboard):  # it has no place for them
+        for line in comparison.remarks:
+            note(f"note: {line}")
     for line in comparison.forced:
         err().print("forced: ", end="", style="bold red")
         err().print(line, soft_wrap=True)

@@ -8,13 +8,13 @@ from pathlib import Path
 
 from halo_forge.cli.terminal import note
 from halo_forge.cli.verbs.benchmark import ReportOptions
-from halo_forge.comparison import side_by_side
-from halo_forge.comparison.types import Comparison
+from halo_forge.comparison import Comparison, Leaderboard, tabulate
 from halo_forge.errors import ResultFileError, UserError, quote_path
 from halo_forge.raft.plan import RunPaths
 from halo_forge.raft.record import is_summary, read_run
 from halo_forge.result import Result
 from halo_forge.results import evidence_of, load_results
+from halo_forge.results.beside import joined_evidence
 from halo_forge.runs.fields import ks_as_given
 from halo_forge.runs.outputs import checked_folder, checked_page, write_file
 from halo_forge.store import RunFiles
@@ -35,14 +35,17 @@ def report_results(options: ReportOptions) -> None:
     results = load(options.results)
     page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
     ks = None if options.k is None else ks_as_given(options.k)
-    write_reports(side_by_side(results, baseline=options.baseline, ks=ks, force=options.force), page, folder)
+    write_reports(tabulate(results, baseline=options.baseline, ks=ks, force=options.force), page, folder)
 
 
-def write_reports(comparison: Comparison, page: Path | None, folder: Path | None) -> None:
+def write_reports(comparison: Comparison | Leaderboard, page: Path | None, folder: Path | None) -> None:
     """Write the requested report and figures, and print their paths."""
     if page is None and folder is None:
         return
-    evidences = [evidence_of(row.result) for row in comparison.rows]
+    if isinstance(comparison, Leaderboard):
+        evidences = [joined_evidence(comparison.results(model)) for model in comparison.models]
+    else:
+        evidences = [evidence_of(row.result) for row in comparison.rows]
     if page is not None:
         from halo_forge.report.html import to_html
 

@@ -2,13 +2,16 @@
 
 `compare` is the way in. `checks` finds reasons against a comparison, `statistics` has the tests and intervals, and
 `build` combines them in a `Comparison`. `gate` has the rules of ``--require``, and `margin` their interval.
+`grid` sorts results on several benchmarks, and `board` is their table. `resources` sets scores against their cost.
 Nothing here prints or writes.
 
 Limits: 5% significance and 95% intervals throughout. Differences within categories are shown but not tested.
 """
 
-from halo_forge.comparison.entry import compare, gather, side_by_side
+from halo_forge.comparison.board import Leaderboard, Standing
+from halo_forge.comparison.entry import compare, leaderboard, side_by_side, tabulate
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Requirement, Rule
+from halo_forge.comparison.gathering import gather
 from halo_forge.comparison.types import Category, Change, Comparison, Direction, Method, Pair, Row
 
 __all__ = [
@@ -19,12 +22,16 @@ __all__ = [
     "Direction",
     "Gate",
     "GateOutcome",
+    "Leaderboard",
     "Method",
     "Pair",
     "Requirement",
     "Row",
     "Rule",
+    "Standing",
     "compare",
     "gather",
+    "leaderboard",
     "side_by_side",
+    "tabulate",
 ]

@@ -14,12 +14,13 @@ from typing import Any
 from halo_forge.errors import quote_path
 from halo_forge.result import Result
 
+_MAX_TOKENS = ("sampling", "max_tokens")
 # Settings in a result file by path, with their names for the reader. All `limits` are checked too.
 DECISIVE = {
     ("verifier",): "verifier",
     ("compile_flags",): "compiler flags",
     ("sandbox", "tier"): "sandbox",
-    ("sampling", "max_tokens"): "max tokens",
+    _MAX_TOKENS: "max tokens",
 }
 ENGINE: dict[tuple[str, ...], str] = {("model", "engine"): "engine", ("model", "engine_version"): "engine's version"}
 LIMITS = {"cpu_s": "time limit (CPU seconds)", "memory_mb": "memory limit (MB)"}
@@ -29,10 +30,16 @@ _EXACT_FLOAT = 2**53  # floats represent every whole number up to here exactly
 _UNKNOWN = object()
 
 
-def obstacles(results: Sequence[Result]) -> list[str]:
+def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> list[str]:
     """Reasons against comparing the results, one text each; empty if they may be compared."""
     results = _printable(results)
-    return [*_problems(results), *_settings(results, _decisive(results)), *_packages(results)]
+    settings = {path: name for path, name in _decisive(results).items() if not any_token_limit or path != _MAX_TOKENS}
+    return [*_problems(results), *_settings(results, settings), *_packages(results)]
+
+
+def token_limits(results: Sequence[Result]) -> list[str]:
+    """The note for results whose token limits may differ, and do."""
+    return list(_settings(_printable(results), {_MAX_TOKENS: "the token limits differ (max tokens)"}))
 
 
 def remarks(results: Sequence[Result]) -> list[str]:

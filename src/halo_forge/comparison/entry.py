@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 import os
-from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.build import build_comparison, with_gate
-from halo_forge.comparison.checks import obstacles
-from halo_forge.comparison.gate import Rule
+from halo_forge.comparison.checks import obstacles, remarks, token_limits
+from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
+from halo_forge.comparison.gathering import gather
+from halo_forge.comparison.grid import as_grid
 from halo_forge.comparison.types import Comparison
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
 from halo_forge.optional_metrics import Metric
 from halo_forge.problems.files import stem
 from halo_forge.result import Result
-from halo_forge.results.find import LoadedResults, ResultSource, load_results, results_below, with_names
+from halo_forge.results.find import ResultSource, with_names
 
 _SHOWN_OBSTACLES = 6
-_SHOWN_FILES = 6
 
 
 def compare(
@@ -30,8 +31,8 @@ def compare(
     force: bool = False,
     require: str | None = None,
     margin: float | None = None,
-) -> Comparison:
-    """Compare two or more results.
+) -> Comparison | Leaderboard:
+    """Compare two or more results. Results on several benchmarks give a table of models by benchmarks.
 
     Args:
         sources: results, their files, or folders of them.
@@ -46,53 +47,98 @@ def compare(
     """
     rule = Rule.of(require, margin)
     results, notes = gather(sources)
-    comparison = side_by_side(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule)
+    comparison = tabulate(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule)
     return replace(comparison, remarks=(*notes, *comparison.remarks))
 
 
-def gather(sources: Sequence[ResultSource]) -> LoadedResults:
-    """The two or more results to compare, with notes on what was added or left out.
+def tabulate(
+    results: Sequence[Result],
+    *,
+    baseline: ResultSource | None = None,
+    ks: Sequence[int] | None = None,
+    metrics: Sequence[Metric] = (),
+    force: bool = False,
+    rule: Rule | None = None,
+) -> Comparison | Leaderboard:
+    """`compare` for results that are loaded. One will do, for its report; `ks` defaults to those that all have."""
+    results = with_names(results)
+    if (cells := as_grid(results)) is None:
+        return side_by_side(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule)
+    if isinstance(baseline, Result):
+        baseline = _name_of(baseline, results)
+    if baseline is not None:
+        typed = os.fspath(baseline)
+        named = (
+            model
+            for (model, _), result in cells.items()
+            if typed in (model, result.name) or os.path.realpath(typed) == os.path.realpath(result.path)
+        )
+        baseline = next(named, typed)
+    return leaderboard(cells, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule)
 
-    A single result is joined by the comparable ones in the folders below it: ``results/*.json`` matches
-    ``results/sft.json``, but not ``results/raft/cycle_1.json``.
+
+def leaderboard(
+    cells: Mapping[tuple[str, str], Result],
+    *,
+    baseline: str | None = None,
+    ks: Sequence[int] | None = (1,),
+    metrics: Sequence[Metric] = (),
+    force: bool = False,
+    rule: Rule | None = None,
+) -> Leaderboard:
+    """A table of results, which `cells` has by the names of model and benchmark. Cells may be missing.
+
+    Each benchmark gets the checks of `compare`, except that token limits may differ, as a thinking model's must.
     """
-    results, notes = load_results(sources)
-    if not results:
-        raise ResultFileError("no result to compare; name two result files or more, or a folder of them")
-    below = results_below(results)
-    if len(results) > 1:
-        if below:
-            advice = "to compare them too, name them or their folder"
-            notes.append(f"left out, in the folders below: {_listed(below)}; {advice}")
-        return LoadedResults(results, notes)
-    (only,) = results
-    path = quote_path(only.path)
-    added = {file: found for file in below if (found := _comparable_with(only, file)) is not None}
-    others = _listed([file for file in below if file not in added])
-    if not added:
-        unfit = f" (not comparable with it, in the folders below: {others})" if others else ""
-        raise ResultFileError(f"only {path} to compare{unfit}; name two result files or more, or a folder of them")
-    notes.append(f"only {path} was named, so it is compared with the results in the folders below: {_listed([*added])}")
-    if others:
-        notes.append(f"left out, because they are not comparable with {path}: {others}")
-    return LoadedResults(with_names([only, *added.values()]), notes)
+    models = list(dict.fromkeys(model for model, _ in cells))
+    if not models:
+        raise ResultFileError("no result to show; name a result file, or a folder of them")
+    base = models[0] if baseline is None else baseline
+    if base not in models:
+        raise _no_such_baseline(base, models)
+    if rule is not None and len(models) < 2:
+        raise UserError(f"--require needs a model to hold against {base}; name its results too")
+    ks = _common_ks(list(cells.values())) if ks is None else ks
+    columns: dict[str, list[Result]] = {}
+    for (model, benchmark), result in sorted(cells.items(), key=lambda cell: models.index(cell[0][0])):
+        columns.setdefault(benchmark, []).append(
+            result.model_copy(update={"name": model, "path": result.path or model})
+        )
+    against = {name: obstacles(results, any_token_limit=True) for name, results in columns.items()}
+    forced = [f"{name}: {reason}" for name, reasons in against.items() for reason in reasons]
+    _refuse(forced, force=force)
+    benchmarks = {}
+    for name, results in columns.items():
+        _check_ks(results, ks)
+        present = [result.name for result in results]
+        comparison = build_comparison(results, base if base in present else present[0], ks, metrics, against[name])
+        if rule is not None:
+            gate = with_gate(comparison, rule, len(columns)).gate if base in present and len(present) > 1 else None
+            untested = [
+                Candidate(model, GateOutcome.UNDECIDED, why_not=f"{model if base in present else base} has no result")
+                for model in models
+                if model != base and not {base, model} <= {*present}
+            ]
+            comparison = replace(comparison, gate=Gate(rule, (*(gate.candidates if gate else ()), *untested)))
+        benchmarks[name] = comparison
+    return Leaderboard(tuple(ks), base, tuple(models), benchmarks, _remarks_on(columns), tuple(forced))
 
 
-def _comparable_with(result: Result, file: str) -> Result | None:
-    try:
-        (other,) = load_results([file]).results
-    except ResultFileError:
-        return None
-    return None if obstacles([result, other]) else other
-
-
-def _listed(files: Sequence[str]) -> str:
-    """The files, or their folders if there are many; the nearest first."""
-    names = list(map(quote_path, files))
-    if len(files) > _SHOWN_FILES:
-        folders = Counter(os.path.dirname(file) for file in sorted(files, key=lambda file: file.count(os.sep)))
-        names = [f"{count} in {quote_path(folder)}" for folder, count in folders.items()]
-    return ", ".join(names[:_SHOWN_FILES]) + (", and more" if len(names) > _SHOWN_FILES else "")
+def _remarks_on(columns: Mapping[str, Sequence[Result]]) -> tuple[str, ...]:
+    """The notes on all benchmarks. They name models instead of files, so that equal ones can be said once."""
+    where: dict[str, list[str]] = {}
+    weights: dict[str, set[str]] = {}
+    for benchmark, results in columns.items():
+        by_model = [result.model_copy(update={"path": result.name}) for result in results]
+        for line in (*token_limits(by_model), *remarks(by_model)):
+            where.setdefault(line, []).append(benchmark)
+        for result in results:
+            if "sampling" in result.run and (digest := result.setting("model", "sha256")) is not None:
+                weights.setdefault(result.name, set()).add(str(digest))
+    return (
+        *(line if len(names) == len(columns) else f"{', '.join(names)}: {line}" for line, names in where.items()),
+        *(f"{model} is not the same file on all benchmarks" for model, found in weights.items() if len(found) > 1),
+    )
 
 
 def side_by_side(
@@ -104,7 +150,7 @@ def side_by_side(
     force: bool = False,
     rule: Rule | None = None,
 ) -> Comparison:
-    """`compare` for results that are loaded. One will do, for its report; `ks` defaults to those that all have."""
+    """`tabulate` for results on one benchmark."""
     if not results:
         raise ResultFileError("no result to show; name a result file, or a folder of them")
     results = with_names(results)
@@ -113,13 +159,17 @@ def side_by_side(
         baseline = _name_of(baseline, results)
     base = results[0].name if baseline is None else _find_baseline(os.fspath(baseline), results)
     against = obstacles(results)
+    _refuse(against, force=force)
+    _check_ks(results, ks)
+    comparison = build_comparison(results, base, ks, metrics, against)
+    return comparison if rule is None else with_gate(comparison, rule)
+
+
+def _refuse(against: Sequence[str], *, force: bool) -> None:
     if against and not force:
         more = [f"and {len(against) - _SHOWN_OBSTACLES} more"] if len(against) > _SHOWN_OBSTACLES else []
         reasons = "; ".join([*against[:_SHOWN_OBSTACLES], *more])
         raise ResultFileError(f"not comparable: {reasons}; --force compares them anyway")
-    _check_ks(results, ks)
-    comparison = build_comparison(results, base, ks, metrics, against)
-    return comparison if rule is None else with_gate(comparison, rule)
 
 
 def _common_ks(results: Sequence[Result]) -> tuple[int, ...]:
@@ -159,6 +209,10 @@ def _find_baseline(wanted: str, results: Sequence[Result]) -> str:
     for typed, candidates in ((os.path.realpath(wanted), paths), (wanted, names), (stem(wanted), stems)):
         if candidates.count(typed) == 1:
             return names[candidates.index(typed)]
+    raise _no_such_baseline(wanted, names)
+
+
+def _no_such_baseline(wanted: str, names: Sequence[str]) -> UserError:
     near = closest(wanted, names)
     advice = f"did you mean {quote_path(near)}?" if near is not None else f"there are {', '.join(names)}"
-    raise UserError(f"--baseline {quote_path(wanted)}: not one of these results; {advice}")
+    return UserError(f"--baseline {quote_path(wanted)}: not one of these results; {advice}")

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from halo_forge.comparison.gate import Gate
+from halo_forge.comparison.resources import TradeOff, trade_offs
 from halo_forge.result import Result
 from halo_forge.types import Caveat, Estimate
 
@@ -148,6 +149,11 @@ class Comparison:
     def k(self) -> int:
         """The k on which the verdict is based."""
         return self.ks[0]
+
+    @property
+    def trade_offs(self) -> tuple[TradeOff, ...]:
+        """The score against file size, memory, speed, energy and cost, as far as these are known."""
+        return trade_offs({row.result.name: (row.pass_at_k[self.k], [row.result]) for row in self.rows})
 
     @property
     def caveats(self) -> list[str]:

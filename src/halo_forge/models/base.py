@@ -150,6 +150,7 @@ class ModelInfo:
     # hash of such a list for the configuration, tokenizer and chat template beside the weights
     config_sha256: str | None = None
     deterministic: bool = True  # whether the same seed gives the same text, whatever else is in the batch
+    size_bytes: int | None = None  # of the files with the weights
 
 
 class Sampler(Protocol):

@@ -63,7 +63,7 @@ class Checkpoint:
         """The description for the result file. `path` stands in for a missing name or source."""
         return ModelInfo(
             short_name(path) if name is None else name, str(path) if source is None else source, engine, engine_version,
-            self.sha256(), self.config_sha256(), deterministic,
+            self.sha256(), self.config_sha256(), deterministic, sum(map(weight_bytes, (self.base, *self.adapters))),
         )  # fmt: skip
 
 

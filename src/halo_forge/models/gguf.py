@@ -6,6 +6,8 @@ Only single values are read. Arrays are skipped, so that a large vocabulary cost
 
 from __future__ import annotations
 
+import glob
+import re
 import struct
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -37,6 +39,13 @@ class GGUFHeader:
     def has_chat_template(self) -> bool:
         """Whether it is a chat model."""
         return self.chat_template is not None
+
+
+def file_size(path: Path) -> int:
+    """The bytes of a GGUF file, with its other parts if it is split (``x-00001-of-00003.gguf``)."""
+    split = re.fullmatch(r"(.*)-\d{5}(-of-\d{5}\.gguf)", path.name)
+    parts = [path] if split is None else path.parent.glob(f"{glob.escape(split[1])}-?????{split[2]}")
+    return sum(part.stat().st_size for part in parts)
 
 
 def read_header(path: Path) -> GGUFHeader:

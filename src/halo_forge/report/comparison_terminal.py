@@ -9,6 +9,7 @@ from rich.measure import Measurement
 from rich.table import Table
 from rich.text import Text
 
+from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.types import Comparison, Pair
 from halo_forge.report.comparison_text import (
@@ -24,10 +25,12 @@ from halo_forge.report.comparison_text import (
 )
 from halo_forge.report.comparison_text import Table as CellTable
 from halo_forge.report.gate_text import gate_lines
+from halo_forge.report.resource_text import resource_legend, resource_table
 from halo_forge.report.terminal import plain_table, pluralise, warning
 
 _MOST_IN_CATEGORIES = 4  # maximum number of results side by side
 _WIDEST_NAME = 32
+_TONES = {"better": "green", "worse": "red", "leading": "bold"}
 _GATE_STYLES = {GateOutcome.PASSED: "bold green", GateOutcome.FAILED: "bold red", GateOutcome.UNDECIDED: "bold yellow"}
 _UNBOUNDED = 10_000  # columns
 
@@ -41,6 +44,7 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
     parts += [Text(line) for line in _sentences(comparison)]
     if (foremost := _foremost(comparison)) is not None:
         parts += [Text(), *(Text(line) for line in sides(foremost))]
+    parts += resource_lines(comparison, console)
     if comparison.categories:
         parts += [Text(), _categories(comparison)]
     parts += [Text(), *_warnings(comparison)] if comparison.remarks or comparison.forced else []
@@ -49,7 +53,14 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
     return Group(*parts)
 
 
-def gate_texts(comparison: Comparison) -> list[Text]:
+def resource_lines(compared: Comparison | Leaderboard, console: Console) -> list[RenderableType]:
+    """The table of what the scores cost, after an empty line; nothing if none of it is known."""
+    if not (table := resource_table(compared)):
+        return []
+    return [Text(), *fitted_tables(table, console), *(Text(line, "dim") for line in resource_legend(compared))]
+
+
+def gate_texts(comparison: Comparison | Leaderboard) -> list[Text]:
     """A line for each model at the gate."""
     return [
         Text.assemble((f"{outcome.upper()}: ", _GATE_STYLES[outcome]), line) for outcome, line in gate_lines(comparison)
@@ -84,7 +95,7 @@ def _table(rows: CellTable, titles: Sequence[str]) -> Table:
 
 
 def _cell(cell: Cell) -> Text:
-    return Text.assemble(cell.value, "\n" if cell.below else "", (cell.below, "dim"))
+    return Text.assemble((cell.value, _TONES.get(cell.tone, "")), "\n" if cell.below else "", (cell.below, "dim"))
 
 
 def _foremost(comparison: Comparison) -> Pair | None:

@@ -168,10 +168,15 @@ UNKNOWN = "n/a"
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """A value with an optional qualifier, such as its interval or its share."""
+    """A value with an optional qualifier, such as its interval or its share.
+
+    Attributes:
+        tone: ``better``, ``worse`` or ``leading`` if the value should stand out as that.
+    """
 
     value: str
     below: str = ""
+    tone: str = ""
 
 
 Table = list[dict[str, Cell]]
@@ -190,7 +195,7 @@ def comparison_table(comparison: Comparison) -> Table:
             bounds = ""
             if pair.low is not None and pair.high is not None:
                 bounds = f"{format_points(pair.low)} to {format_points(pair.high)}"
-            difference = Cell(f"{format_points(pair.difference)} pts", bounds)
+            difference = Cell(f"{format_points(pair.difference)} pts", bounds, tone_of(pair))
         p = "" if pair is None else UNKNOWN if pair.p_holm is None else format_p(pair.p_holm)
         first, *further = ({f"pass@{k}": pass_at_k_cell(row, k)} for k in comparison.ks)
         cells = {"model": Cell(row.result.name), **first}
@@ -203,6 +208,11 @@ def comparison_table(comparison: Comparison) -> Table:
         cells |= {"compile rate": rate_cell(row.compile_rate), "tokens": _tokens(row), "time": _time(row)}
         table.append({**cells, "energy": energy_cell(row.result.energy_wh)})
     return table
+
+
+def tone_of(pair: Pair) -> str:
+    """``better`` or ``worse``; empty if neither is shown."""
+    return str(pair.direction) if pair.distinguishable else ""
 
 
 def pass_at_k_cell(row: Row, k: int) -> Cell:

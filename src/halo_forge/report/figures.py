@@ -1,6 +1,6 @@
-"""Prepares the data of charts for the HTML report, and draws figures for papers: pass@k curves and outcomes.
+"""Draws figures for papers: pass@k curves, outcomes, and the score against each resource.
 
-Each figure is an SVG (with real text) and a PNG (300 dpi). Only drawing needs matplotlib, an optional dependency.
+Each figure is an SVG (with real text) and a PNG (300 dpi). They need matplotlib, an optional dependency.
 """
 
 from __future__ import annotations
@@ -8,71 +8,17 @@ from __future__ import annotations
 import io
 import textwrap
 import warnings
-from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from halo_forge.comparison.types import Comparison
+from halo_forge.comparison import Comparison, Leaderboard
+from halo_forge.comparison.resources import TradeOff
 from halo_forge.errors import UserError, pip_install
-from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.registry import not_installed
-from halo_forge.result import Result
+from halo_forge.report.chart_data import Curve, OutcomeCounts, curves, outcome_bars, results_by_model
+from halo_forge.report.resource_text import score_title
 from halo_forge.results.beside import Evidence
-from halo_forge.types import Estimate, Outcome
-
-_MOST_POINTS = 24  # per curve
-
-
-@dataclass(frozen=True, slots=True)
-class Curve:
-    """pass@k of one result for several k in ascending order, with 95% intervals."""
-
-    name: str
-    points: Mapping[int, Estimate]
-
-
-@dataclass(frozen=True, slots=True)
-class OutcomeCounts:
-    """Samples of one result by outcome, in the order of `Outcome`. Outcomes without samples are left out."""
-
-    name: str
-    counts: Mapping[Outcome, int]
-
-    @property
-    def total(self) -> int:
-        """All samples, including those that could not be judged."""
-        return sum(self.counts.values())
-
-
-def curves(comparison: Comparison) -> list[Curve]:
-    """A curve for each result over the problems that all have. For a result with totals only, the values it states."""
-    counted = [row.result.problems for row in comparison.rows if row.result.problems is not None]
-    common = [name for name in counted[0] if all(name in problems for problems in counted)] if counted else []
-    found = []
-    for row in comparison.rows:
-        problems = row.result.problems
-        if problems is None:
-            total = 0 if row.total is None else row.total
-            stated = {k: v for k, v in sorted(row.result.pass_at_k.items()) if v is not None}
-            points = {k: Estimate(value, None, None, total, 0) for k, value in stated.items()}
-        else:
-            counts = [(problems[name].n, problems[name].c) for name in common]
-            most = min((n for n, _ in counts), default=0)
-            ks = list(range(1, most + 1))
-            if most > _MOST_POINTS:  # a selection that is denser at the beginning
-                ks = sorted({round(most ** (i / (_MOST_POINTS - 1))) for i in range(_MOST_POINTS)})
-            points = {k: mean_pass_at_k(counts, k) for k in ks}
-        found.append(Curve(row.result.name, points))
-    return found
-
-
-def outcome_counts(result: Result, evidence: Evidence) -> OutcomeCounts | None:
-    """Outcomes as stated by the result, or else counted from its samples; ``None`` if neither has them."""
-    stated = result.outcomes or Counter(answer.verdict.outcome.value for answer in evidence.answers)
-    counts = {outcome: n for outcome in Outcome if (n := stated.get(outcome.value, 0))}
-    return OutcomeCounts(result.name, counts) if counts else None
-
+from halo_forge.types import Outcome
 
 if TYPE_CHECKING:
     from matplotlib.artist import Artist
@@ -112,19 +58,23 @@ def check_installed() -> None:
         raise UserError(f"--figures needs matplotlib, which is missing; run: {pip_install('halo-forge[figures]')}")
 
 
-def figures(comparison: Comparison, evidences: Sequence[Evidence]) -> Iterator[tuple[str, bytes]]:
+def figures(comparison: Comparison | Leaderboard, evidences: Sequence[Evidence]) -> Iterator[tuple[str, bytes]]:
     """File names with their contents. Each row has its evidence, in the same order."""
     import matplotlib
 
-    fonts = _fonts_for("".join(row.result.name for row in comparison.rows))
+    results = results_by_model(comparison)
+    names = [result.name for result in results]
+    parts = list(comparison.benchmarks.items()) if isinstance(comparison, Leaderboard) else [("", comparison)]
+    fonts = _fonts_for("".join([*names, *(benchmark for benchmark, _ in parts)]))
     with matplotlib.rc_context({**_SETTINGS, "font.family": fonts}):
-        drawn = [curve for curve in curves(comparison) if curve.points]
-        if drawn:
-            yield from _files("pass_at_k", _curves(drawn))
-        found = [outcome_counts(row.result, e) for row, e in zip(comparison.rows, evidences, strict=True)]
-        bars = [bar for bar in found if bar is not None]
-        if bars:
+        for number, (benchmark, part) in enumerate(parts, 1):
+            if drawn := [curve for curve in curves(part) if curve.points]:
+                yield from _files(f"pass_at_k_{number}" if benchmark else "pass_at_k", _curves(drawn, names, benchmark))
+        if bars := outcome_bars(results, evidences):
             yield from _files("outcomes", _outcomes(bars))
+        for one in comparison.trade_offs:
+            if one.is_a_choice:
+                yield from _files(f"score_by_{one.resource.key}", _trade_off(one, names, score_title(comparison)))
 
 
 def _fonts_for(text: str) -> list[str]:
@@ -146,12 +96,13 @@ def _label(name: str) -> str:
     return textwrap.fill(name, _LONGEST_LINE)
 
 
-def _curves(drawn: Sequence[Curve]) -> Figure:
+def _curves(drawn: Sequence[Curve], names: Sequence[str], title: str) -> Figure:
     outside = len(drawn) > _MOST_WITHIN
     figure, axes = _axes(3.4 + (_LEGEND_LINE * len(drawn) if outside else 0.0))
     # The legend gets its labels directly: on its own it leaves out those that begin with an underscore.
-    handles = [_curve(axes, curve, number, len(drawn)) for number, curve in enumerate(drawn)]
+    handles = [_curve(axes, curve, names.index(curve.name), len(names)) for curve in drawn]
     labels = [_label(curve.name) for curve in drawn]
+    axes.set_title(title)
     axes.set_xlabel("k")
     axes.set_ylabel("pass@k (%)")
     axes.set_ylim(bottom=0)
@@ -185,6 +136,26 @@ def _curve(axes: Axes, curve: Curve, number: int, of: int) -> Artist:
         at, lows, highs = ([point[i] for point in bounded] for i in range(3))
         axes.fill_between(at, lows, highs, color=shade, alpha=0.15 if of <= _MOST_WITHIN else 0.05, linewidth=0)
     return line
+
+
+def _trade_off(trade_off: TradeOff, names: Sequence[str], score: str) -> Figure:
+    resource, points = trade_off.resource, list(trade_off.points.values())
+    figure, axes = _axes(3.4 + _LEGEND_LINE * len(points))
+    at = {point.name: (point.amount * resource.scale, 100 * (point.score.value or 0.0)) for point in points}
+    xs, ys = zip(*sorted(at[point.name] for point in points if point.unbeaten), strict=True)
+    axes.step(xs, ys, ":", where="pre" if resource.more_is_better else "post", color="#555555", linewidth=1)
+    handles = []
+    for point in points:
+        (x, y), shade = at[point.name], _COLOURS[names.index(point.name) % len(_COLOURS)]
+        if point.score.low is not None and point.score.high is not None:
+            axes.vlines(x, 100 * point.score.low, 100 * point.score.high, color=shade, alpha=0.5)
+        handles += axes.plot(x, y, "o", color=shade, markerfacecolor=shade if point.unbeaten else "white")
+    axes.set_xlabel(f"{resource.title} ({resource.unit}); filled: no other model is better in both")
+    axes.set_ylabel(f"{score} (%)")
+    axes.set_xlim(0, 1.05 * max(x for x, _ in at.values()))
+    axes.set_ylim(bottom=0)
+    figure.legend(handles, [_label(point.name) for point in points], loc="outside upper center", frameon=False)
+    return figure
 
 
 def _outcomes(bars: Sequence[OutcomeCounts]) -> Figure:

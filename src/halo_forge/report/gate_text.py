@@ -4,21 +4,26 @@ from __future__ import annotations
 
 from math import ceil, floor, log10
 
+from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.gate import Candidate, GateOutcome, Requirement, Rule
 from halo_forge.comparison.types import Comparison
 from halo_forge.report.comparison_text import format_points
 from halo_forge.report.terminal import pluralise
 
 
-def gate_lines(comparison: Comparison) -> list[tuple[GateOutcome, str]]:
+def gate_lines(comparison: Comparison | Leaderboard) -> list[tuple[GateOutcome, str]]:
     """The outcome and the sentence of each model; none without a gate."""
-    if (gate := comparison.gate) is None:
-        return []
-    return [(one.outcome, _sentence(comparison, gate.rule, one)) for one in gate.candidates]
+    parts = comparison.benchmarks if isinstance(comparison, Leaderboard) else {"": comparison}
+    return [
+        (one.outcome, (f"{name}: " if name else "") + _sentence(part, comparison.baseline, part.gate.rule, one))
+        for name, part in parts.items()
+        if part.gate is not None
+        for one in part.gate.candidates
+    ]
 
 
-def _sentence(comparison: Comparison, rule: Rule, candidate: Candidate) -> str:
-    claim, opposite = _claims(rule, comparison.baseline)
+def _sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: Candidate) -> str:
+    claim, opposite = _claims(rule, baseline)
     start = {
         GateOutcome.PASSED: f"{candidate.name} is {claim}",
         GateOutcome.FAILED: f"{candidate.name} is {opposite}",
@@ -28,8 +33,8 @@ def _sentence(comparison: Comparison, rule: Rule, candidate: Candidate) -> str:
     if pair is None or candidate.difference is None or candidate.low is None or candidate.high is None:
         return f"{start}: {candidate.why_not}."
     text = (
-        f"{start}: {format_points(candidate.difference)} pts at pass@{comparison.k}, and the true difference lies "
-        f"between {_bound(candidate.low, rule)} and {_bound(candidate.high, rule)}."
+        f"{start}: {format_points(candidate.difference)} pts at pass@{comparison.k}, with 95% confidence between "
+        f"{_bound(candidate.low, rule)} and {_bound(candidate.high, rule)}."
     )
     if candidate.outcome is not GateOutcome.UNDECIDED:
         return text

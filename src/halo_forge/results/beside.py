@@ -66,6 +66,25 @@ def evidence_of(result: Result) -> Evidence:
     return Evidence(answers, tasks, (*gaps, *missing)) if answers else Evidence(gaps=tuple(gaps))
 
 
+def joined_id(benchmark: str, problem: str) -> str:
+    """A problem's name among those of several benchmarks, which may have the same ids."""
+    return f"{benchmark}: {problem}"
+
+
+def joined_evidence(results: Mapping[str, Result]) -> Evidence:
+    """The evidence of one model's results, which are given by benchmark."""
+    parts = {benchmark: evidence_of(result) for benchmark, result in results.items()}
+    return Evidence(
+        tuple(
+            Answer(replace(one.sample, problem_id=joined_id(name, one.sample.problem_id)), one.verdict)
+            for name, part in parts.items()
+            for one in part.answers
+        ),
+        {joined_id(name, problem): task for name, part in parts.items() for problem, task in part.tasks.items()},
+        tuple(f"{name}: {gap}" for name, part in parts.items() for gap in part.gaps),
+    )
+
+
 def _mismatch(result: Result, answers: tuple[Answer, ...]) -> Iterator[str]:
     """A gap if the samples do not match the result's counts, for example because only one file was copied."""
     judged = Counter(a.sample.problem_id for a in answers if a.verdict.outcome is not Outcome.JUDGE_ERROR)

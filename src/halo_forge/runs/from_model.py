@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from halo_forge.errors import UserError
+from halo_forge.models import gguf
 from halo_forge.models.base import Sampler, omitted_settings, runs_on_this_cpu
 from halo_forge.models.defaults import described, with_model_sampling
 from halo_forge.models.prompting import longest_answer, longest_prompt
@@ -41,6 +42,7 @@ class FromModel:
 
     output: Path
     _sampler: Sampler
+    _size: int | None
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
@@ -83,6 +85,9 @@ class FromModel:
         )
         with contextlib.closing(open_sampler(request)) as self._sampler:
             info = self._sampler.info
+            # An engine may have unpacked a GGUF file, but the size that counts is that of the user's file.
+            is_gguf = source.path is not None and source.path.suffix == ".gguf" and source.path.is_file()
+            self._size = gguf.file_size(source.path) if source.path is not None and is_gguf else info.size_bytes
             why = f"{source.engine} could not" if info.engine == source.otherwise else source.why or "asked for"
             self._listener(Note(f"engine {info.engine} ({info.engine_version}): {why}"))
             self.output = result_file(spec.output, self._chosen.run_name(info.name))
@@ -90,7 +95,7 @@ class FromModel:
 
     def settings(self) -> JSONObject:
         """The part of the run's identity that decides its texts."""
-        info = {key: value for key, value in asdict(self._sampler.info).items() if key != "source"}
+        info = {key: value for key, value in asdict(self._sampler.info).items() if key not in ("source", "size_bytes")}
         return {"model": info, "sampling": self._sampling.identity(), "samples": self._spec.samples_each}
 
     def open_store(self, settings: JSONObject, judging: Judging, on_verdict: OnVerdict) -> RunStore:
@@ -128,7 +133,11 @@ class FromModel:
     def description(self, store: RunStore) -> JSONObject:
         """The model as the result describes it, with what all sessions of the run found out."""
         stored = store.identity["model"]
-        return asdict(self._sampler.info) | {key: stored[key] for key in identity.GROWING if key in stored}
+        return (
+            asdict(self._sampler.info)
+            | {"size_bytes": self._size}
+            | {key: stored[key] for key in identity.GROWING if key in stored}
+        )
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
         """The lines of ``--results-jsonl``."""

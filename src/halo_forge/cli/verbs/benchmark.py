@@ -234,7 +234,7 @@ Compare results: which is better, and is the gap real?
 
 The first result is the baseline. Results are files that benchmark run and score wrote, folders of them, or human-eval's
 NAME_results.jsonl. Results on the same problems have to be judged in the same way; otherwise they are refused, with the
-reason.
+reason. Results on several benchmarks give one table, models by benchmarks.
 
 Exit status with --require: 0 it is shown, 1 the opposite is shown, 4 the data cannot tell.
 

@@ -1,12 +1,11 @@
 """Builds a single HTML file with results and samples. It needs no network, no other file and no server.
 
-===========  =====================================================================================================
-`build`      the page's content, from a `Comparison` (of one or several results) and the `Evidence` behind it
-`raft`       the same for a RAFT run; such a page has no list of samples
-`charts`     the charts, as SVG within the page
-`packing`    the samples as data within the page, cut if necessary
-`parts`      sections, SVG elements and texts that are safe to insert
-===========  =====================================================================================================
+- `build`: the page's content, from a `Comparison` (of one or several results) and the `Evidence` behind it
+- `leaderboard`: the same for models by benchmarks
+- `raft`: the same for a RAFT run; such a page has no list of samples
+- `charts`: the charts, as SVG within the page
+- `packing`: the samples as data within the page, cut if necessary
+- `parts`: sections, SVG elements and texts that are safe to insert
 
 The browser gets ``page.html.j2``, ``style.css`` and ``app/``. Text from a model is untrusted. It is in the page only as
 compressed data, and the page's script inserts it as text nodes, never as markup. The two samples on the page of a RAFT
@@ -26,12 +25,13 @@ import jinja2
 from markupsafe import Markup
 
 from halo_forge import __version__
-from halo_forge.comparison.types import Comparison
+from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.raft.record import RaftRun
 from halo_forge.report.comparison_text import Cell
 from halo_forge.report.escaping import printable
 from halo_forge.report.html.build import Content, build
 from halo_forge.report.html.charts import colour
+from halo_forge.report.html.leaderboard import leaderboard_content
 from halo_forge.report.html.packing import pack
 from halo_forge.report.html.raft import raft_content
 from halo_forge.report.terminal import OUTCOME_MEANINGS
@@ -41,11 +41,15 @@ from halo_forge.types import JSONObject
 _SCRIPTS = ("theme", "text", "highlight", "diff", "data", "filters", "detail", "list")
 
 
-def to_html(comparison: Comparison, evidences: Sequence[Evidence]) -> bytes:
+def to_html(comparison: Comparison | Leaderboard, evidences: Sequence[Evidence]) -> bytes:
     """The report of one result, or of several side by side. Each row has its evidence, in the same order."""
     packed = pack(comparison, evidences)
     index = {**packed.index, "words": {o.value: words for o, words in OUTCOME_MEANINGS.items()}}
-    return _page(build(comparison, evidences, packed.cuts), _SCRIPTS, index, packed.blocks)
+    if isinstance(comparison, Leaderboard):
+        content = leaderboard_content(comparison, evidences, packed.cuts)
+    else:
+        content = build(comparison, evidences, packed.cuts)
+    return _page(content, _SCRIPTS, index, packed.blocks)
 
 
 def raft_to_html(run: RaftRun) -> bytes:

@@ -7,22 +7,25 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from halo_forge.comparison.types import Comparison, Row
+from halo_forge.comparison.types import Comparison, Direction, Pair, Row
+from halo_forge.report.chart_data import curves, outcome_bars, results_by_model
 from halo_forge.report.comparison_text import (
+    DISTINGUISHABLE,
     UNKNOWN,
     Cell,
     against_baseline,
     comparison_table,
-    headline,
+    format_points,
     rate_cell,
     rerun_sentence,
     sides,
 )
-from halo_forge.report.figures import curves, outcome_counts
+from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.html import charts
-from halo_forge.report.html.effort import effort_section, hardware_section
+from halo_forge.report.html.effort import effort_section, hardware_section, resource_section
 from halo_forge.report.html.parts import Section, Table
 from halo_forge.report.terminal import format_interval, format_percent, pluralise
+from halo_forge.result import Result
 from halo_forge.results.beside import Evidence
 from halo_forge.types import Estimate, Outcome
 
@@ -35,7 +38,8 @@ class Content:
     """The page without its samples.
 
     Attributes:
-        verdicts: for several results, a sentence on each pair with the baseline, and whether it is distinguishable.
+        verdicts: for several results, a sentence on each pair with the baseline, after its direction, if it has one.
+        gate: the outcome of ``--require`` for each model, with its sentence.
         warnings: reasons to doubt the numbers; shown in red.
         remarks: notes for readers of the numbers.
         notes: notes for readers of the samples.
@@ -50,7 +54,9 @@ class Content:
     settings: Sequence[tuple[str, Sequence[str], bool]]
     tiles: Sequence[tuple[str, Cell]] = ()
     summary: Table = ()
-    verdicts: Sequence[tuple[str, bool | None]] = ()
+    summary_legend: Sequence[str] = ()
+    verdicts: Sequence[tuple[str | None, str]] = ()
+    gate: Sequence[tuple[str, str]] = ()
     details: Sequence[str] = ()
     warnings: Sequence[str] = ()
     remarks: Sequence[str] = ()
@@ -70,26 +76,42 @@ def build(comparison: Comparison, evidences: Sequence[Evidence], cuts: Sequence[
     gaps = [(name, gap) for name, evidence in zip(names, evidences, strict=True) for gap in evidence.gaps]
     sections = (
         _curves(comparison),
-        _outcomes(rows, evidences),
+        outcome_section(results_by_model(comparison), evidences),
+        resource_section(comparison),
         _categories(comparison),
         effort_section(rows, evidences),
         hardware_section(rows),
     )
     return Content(
         title=" and ".join(names[:2]) + (" …" if len(rows) > 2 else ""),
-        headline=headline(comparison) if several else only,
+        headline=_headline(comparison) if several else only,
         subline=" · ".join(_subline(rows)),
         tiles=() if several else list(_tiles(rows[0])),
         summary=_summary(comparison) if several else (),
-        verdicts=[(line, pair.distinguishable) for pair, line in against_baseline(comparison)],
+        verdicts=[verdict_on(pair, line) for pair, line in against_baseline(comparison)],
+        gate=gate_lines(comparison),
         details=list(_details(comparison)),
         warnings=list(_warnings(comparison)),
         remarks=comparison.remarks,
         notes=[*(f"{name}: {gap}" if several else gap for name, gap in gaps), *cuts],
         models=names,
         sections=[section for section in sections if section is not None],
-        settings=list(_settings([dict(flat_settings(row.result.run)) for row in rows])),
+        settings=list(setting_rows([dict(flat_settings(row.result.run)) for row in rows])),
     )
+
+
+def verdict_on(pair: Pair, sentence: str) -> tuple[str | None, str]:
+    """The badge of a pair, and its sentence without the verdict that the badge states."""
+    winner = pair.a if pair.direction is Direction.BETTER else pair.b
+    return pair.direction, sentence.removesuffix(f" {DISTINGUISHABLE} {winner} is better.")
+
+
+def _headline(comparison: Comparison) -> str:
+    """A loss against the baseline is named as a loss, not as the baseline's gain."""
+    pair, *others = comparison.pairs
+    if others or pair.direction is not Direction.WORSE or pair.difference is None:
+        return comparison.headline
+    return f"{pair.a} is worse than {pair.b}: {format_points(pair.difference)} pts at pass@{comparison.k}."
 
 
 def _subline(rows: Sequence[Row]) -> Iterator[str]:
@@ -153,9 +175,9 @@ def _curves(comparison: Comparison) -> Section | None:
     return Section("curves", "pass@k", [chart], note, table, has_model_colours=True)
 
 
-def _outcomes(rows: Sequence[Row], evidences: Sequence[Evidence]) -> Section | None:
-    found = [outcome_counts(row.result, evidence) for row, evidence in zip(rows, evidences, strict=True)]
-    bars = [bar for bar in found if bar is not None]
+def outcome_section(results: Sequence[Result], evidences: Sequence[Evidence]) -> Section | None:
+    """A bar for each result; ``None`` if no outcomes are known."""
+    bars = outcome_bars(results, evidences)
     if not bars:
         return None
     present = {o: o.value.replace("_", " ") for o in Outcome if any(o in bar.counts for bar in bars)}
@@ -189,7 +211,8 @@ def _categories(comparison: Comparison) -> Section | None:
     return Section("categories", "Categories", note=note, table=table, open_table=True)
 
 
-def _settings(settings: Sequence[Mapping[str, str]]) -> Iterator[tuple[str, Sequence[str], bool]]:
+def setting_rows(settings: Sequence[Mapping[str, str]]) -> Iterator[tuple[str, Sequence[str], bool]]:
+    """Each setting with its value for every model, and whether these differ."""
     for name in dict.fromkeys(name for found in settings for name in found):
         values = [found.get(name, "") for found in settings]
         yield name, values, len(set(values)) > 1

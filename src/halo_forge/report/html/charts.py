@@ -1,7 +1,8 @@
 """Draws the report's charts as SVG. Colours come from the page's style sheet (light and dark).
 
 Colours are CSS classes: ``m0`` to ``m7`` for results in their order, and ``o-OUTCOME`` for outcomes. A ninth result has
-the first colour again, dashed. A table beside each chart has the same data.
+the first colour again, dashed. Measures are grey (``r0`` to ``r2``), so that no colour has two meanings.
+A table beside each chart has the same data.
 """
 
 from __future__ import annotations
@@ -9,11 +10,14 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 
 from markupsafe import Markup
 
-from halo_forge.report.figures import Curve, OutcomeCounts
+from halo_forge.comparison.resources import TradeOff
+from halo_forge.report.chart_data import Curve, OutcomeCounts
 from halo_forge.report.html.parts import element, points
+from halo_forge.report.resource_text import format_amount
 from halo_forge.report.terminal import OUTCOME_MEANINGS, format_interval, format_percent
 from halo_forge.types import Estimate
 
@@ -157,7 +161,32 @@ def rates_chart(title: str, groups: Sequence[tuple[str, Sequence[tuple[str, Esti
         for number, (name, e) in enumerate(rates):
             if e.value is not None:
                 x = frame.x(i + (number + 1) / (len(rates) + 1))
-                body += _with_interval(x, frame, e, f"{group}, {name}", colour(number))
+                body += _with_interval(x, frame, e, f"{group}, {name}", f"r{number}")
+    return _picture(title, body, _HEIGHT)
+
+
+def trade_off_chart(trade_off: TradeOff, names: Sequence[str], score: str) -> Markup:
+    """The score against a resource. The unbeaten models are filled, and joined by steps."""
+    resource, models = trade_off.resource, list(trade_off.points.values())
+    right = _round_up(max(model.amount for model in models) * resource.scale)
+    top = _round_up(max(max(model.score.value or 0.0, model.score.high or 0.0) for model in models), most=1.0)
+    frame = _Frame(0.0, right, top)
+    at = {m.name: (frame.x(m.amount * resource.scale), frame.y(m.score.value or 0.0)) for m in models}
+    front = sorted((at[model.name] for model in models if model.unbeaten), reverse=resource.more_is_better)
+    steps = [front[0], *(corner for (_, before), (x, y) in pairwise(front) for corner in ((x, before), (x, y)))]
+    title = f"{score} by {resource.title}"
+    x_label = f"{resource.unit} ({'more' if resource.more_is_better else 'less'} is better)"
+    body = [_text(0, 12, title, "heading"), *_y_axis(frame, as_percent=True)]
+    body += _x_ticks(frame, [(value, f"{value:g}") for value in _steps(right)], x_label)
+    body.append(element("polyline", points=points(steps), class_="front"))
+    for model in models:
+        (x, y), shade, e = at[model.name], colour(names.index(model.name)), model.score
+        if e.low is not None and e.high is not None:
+            body.append(element("line", x1=x, x2=x, y1=frame.y(e.low), y2=frame.y(e.high), class_=f"whisker {shade}"))
+        words = element("title", f"{model.name}: {format_percent(e)}, {format_amount(resource, model.amount)}")
+        body.append(
+            element("circle", words, cx=x, cy=y, r=6, class_=f"dot {shade}{'' if model.unbeaten else ' beaten'}")
+        )
     return _picture(title, body, _HEIGHT)
 
 

@@ -10,9 +10,10 @@ from typing import Any
 
 from markupsafe import Markup
 
-from halo_forge.comparison.types import Row
+from halo_forge.comparison import Comparison, Leaderboard, Row
 from halo_forge.report.html import charts
 from halo_forge.report.html.parts import Section
+from halo_forge.report.resource_text import model_names, resource_table, score_title
 from halo_forge.report.terminal import format_seconds
 from halo_forge.result import Hardware
 from halo_forge.results.beside import Evidence
@@ -30,6 +31,16 @@ _SERIES_TITLES = {
     "memory_gb": "Memory of the run (GiB)",
     "system_memory_gb": "Memory of the machine in use (GiB)",
 }
+
+
+def resource_section(compared: Comparison | Leaderboard) -> Section | None:
+    """The score against size, memory, speed, energy and cost; ``None`` if the models differ in none of them."""
+    names, table = model_names(compared), resource_table(compared)
+    drawn = [
+        charts.trade_off_chart(one, names, score_title(compared)) for one in compared.trade_offs if one.is_a_choice
+    ]
+    note = "A filled dot, and * in the table: no other model beats this one in both."
+    return _section("resources", "Score against cost", drawn, table, note=note, open_table=True)
 
 
 def effort_section(rows: Sequence[Row], evidences: Sequence[Evidence]) -> Section | None:

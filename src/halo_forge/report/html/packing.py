@@ -19,8 +19,10 @@ from dataclasses import dataclass
 from itertools import accumulate, chain
 from typing import Any
 
-from halo_forge.comparison.types import Comparison
+from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.problems.jsonl import CUT, StoredProblem, truncate
+from halo_forge.report.chart_data import results_by_model
+from halo_forge.result import Result
 from halo_forge.results.beside import Answer, Evidence
 from halo_forge.types import JSONObject, Outcome
 
@@ -45,16 +47,17 @@ class Packed:
     cuts: tuple[str, ...]
 
 
-def pack(comparison: Comparison, evidences: Sequence[Evidence], largest: int = LARGEST_BYTES) -> Packed:
+def pack(comparison: Comparison | Leaderboard, evidences: Sequence[Evidence], largest: int = LARGEST_BYTES) -> Packed:
     """Pack all problems with all samples, the first result's first. Each row has its evidence, in the same order."""
     answers = [_by_problem(evidence) for evidence in evidences]
-    by_result = (row.result.problems or {} for row in comparison.rows)
+    results = results_by_model(comparison)
+    by_result = (result.problems or {} for result in results)
     names = list(dict.fromkeys(chain(*by_result, *answers)))
     tasks = {name: next((e.tasks[name] for e in evidences if name in e.tasks), None) for name in names}
     index: JSONObject = {
-        "models": [row.result.name for row in comparison.rows],
+        "models": [result.name for result in results],
         "letters": {letter: outcome.value for outcome, letter in _LETTERS.items()},
-        "problems": [_entry(name, tasks[name], comparison, answers) for name in names],
+        "problems": [_entry(name, tasks[name], results, answers) for name in names],
     }
     if not any(answers):
         return Packed(index, (), ())
@@ -72,10 +75,10 @@ def _by_problem(evidence: Evidence) -> dict[str, list[Answer]]:
 
 
 def _entry(
-    name: str, task: StoredProblem | None, comparison: Comparison, answers: Sequence[dict[str, list[Answer]]]
+    name: str, task: StoredProblem | None, results: Sequence[Result], answers: Sequence[dict[str, list[Answer]]]
 ) -> JSONObject:
     """One line of the list: the counts from each result, and a letter for the outcome of each sample."""
-    counts = [(row.result.problems or {}).get(name) for row in comparison.rows]
+    counts = [(result.problems or {}).get(name) for result in results]
     category = next((count.category for count in counts if count is not None and count.category), None)
     return {
         "id": name,

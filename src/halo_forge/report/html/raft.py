@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 
 from halo_forge.problems.jsonl import truncate
 from halo_forge.raft.record import BASELINE, FINAL, SHAM, RaftRun
-from halo_forge.raft.summary import UNDECIDED, UNLIKE
+from halo_forge.raft.summary import BETTER, UNLIKE, WORSE
 from halo_forge.report.comparison_text import Cell, format_points, rate_cell
 from halo_forge.report.html import charts
 from halo_forge.report.html.build import Content, flat_settings
@@ -59,15 +59,18 @@ def _tiles(run: RaftRun) -> Iterator[tuple[str, Cell]]:
     if (room := headroom(run)) is not None:
         yield "headroom", Cell(*room)
     for found in run.differences.get(f"{FINAL} - {BASELINE}", ()):
-        yield measure_in_words(found.measure), Cell(f"{format_points(found.value)} points", found.verdict)
+        tone = found.verdict if found.verdict in (BETTER, WORSE) else ""
+        yield measure_in_words(found.measure), Cell(f"{format_points(found.value)} points", found.verdict, tone)
 
 
-def _verdicts(run: RaftRun) -> Iterator[tuple[str, bool | None]]:
+def _verdicts(run: RaftRun) -> Iterator[tuple[str | None, str]]:
     for pair, differences in run.differences.items():
         for found in differences:
             line = f"{pair_in_words(pair)}: {difference_in_words(found)}"
-            is_real = None if found.verdict == UNLIKE else found.verdict != UNDECIDED
-            yield line.removesuffix(f": {UNDECIDED}"), is_real  # the mark before the line says that
+            if found.verdict == UNLIKE:
+                yield None, line
+            else:  # the badge before the line has the verdict
+                yield found.verdict.replace(" ", "_"), line.removesuffix(f": {found.verdict}")
 
 
 def _sections(run: RaftRun) -> Iterator[Section]:
@@ -104,7 +107,7 @@ def _rates(run: RaftRun) -> Iterator[Section]:
         note = (
             "Dev and test problems differ: compare the cycles with each other, and the final model with the baseline."
         )
-        legend = _legend([title for title, _ in groups[0][1]])
+        legend = [(f"r{number}", title) for number, (title, _) in enumerate(groups[0][1])]
         yield Section("rates", "Before, during and after training", [chart], note, table, legend=legend)
 
 

@@ -1,0 +1,114 @@
+"""A table of models by benchmarks: one `Comparison` for each benchmark, and what follows from them together."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+from statistics import fmean
+
+from halo_forge.comparison.gate import Gate
+from halo_forge.comparison.resources import TradeOff, trade_offs
+from halo_forge.comparison.types import Comparison, Row, caveat_lines
+from halo_forge.result import Result
+from halo_forge.types import Estimate
+
+
+class Standing(StrEnum):
+    """Where a model stands on one benchmark."""
+
+    BEST = "best"
+    TIED = "not_distinguishable_from_best"
+    BEHIND = "behind"
+
+
+@dataclass(frozen=True, slots=True)
+class Leaderboard:
+    """Models by benchmarks. A model may lack a result on some of them.
+
+    Attributes:
+        ks: the values of k for which pass@k is shown. Standings are by the first one.
+        benchmarks: by name. The results in each comparison are named after their models.
+        remarks, forced: as in a `Comparison`, for all benchmarks.
+    """
+
+    ks: tuple[int, ...]
+    baseline: str
+    models: tuple[str, ...]
+    benchmarks: Mapping[str, Comparison]
+    remarks: tuple[str, ...] = ()
+    forced: tuple[str, ...] = ()
+
+    @property
+    def k(self) -> int:
+        """The k on which the standings are based."""
+        return self.ks[0]
+
+    def row(self, model: str, benchmark: str) -> Row | None:
+        """A cell of the table; ``None`` if there is no such result."""
+        return next((row for row in self.benchmarks[benchmark].rows if row.result.name == model), None)
+
+    def results(self, model: str) -> dict[str, Result]:
+        """A model's results, by benchmark."""
+        return {name: row.result for name in self.benchmarks if (row := self.row(model, name)) is not None}
+
+    def standings(self, benchmark: str) -> dict[str, Standing]:
+        """By model, for those that could be tested against another one."""
+        comparison = self.benchmarks[benchmark]
+        scores = {
+            row.result.name: round(value, 12)
+            for row in comparison.rows
+            if row.samples and (value := row.pass_at_k[self.k].value) is not None
+        }
+        if len(scores) < 2:
+            return {}
+        best = {name for name, score in scores.items() if score == max(scores.values())}
+        apart = [{pair.a, pair.b} for pair in comparison.pairs if pair.distinguishable]
+        behind = {name for pair in apart if pair & best for name in pair}
+        return {
+            name: Standing.BEST if name in best else Standing.BEHIND if name in behind else Standing.TIED
+            for name in scores
+        }
+
+    def mean(self, model: str) -> float | None:
+        """The mean pass@k, in which every benchmark counts the same; ``None`` unless the model has them all."""
+        rows = [self.row(model, benchmark) for benchmark in self.benchmarks]
+        scores = [value for row in rows if row is not None and (value := row.pass_at_k[self.k].value) is not None]
+        return fmean(scores) if len(scores) == len(rows) else None
+
+    @property
+    def trade_offs(self) -> tuple[TradeOff, ...]:
+        """The mean score against file size, memory, speed, energy and cost, over all benchmarks."""
+        if len(self.benchmarks) == 1:
+            return next(iter(self.benchmarks.values())).trade_offs
+        scores = {model: Estimate(self.mean(model), None, None, 0, 0) for model in self.models}
+        return trade_offs({model: (score, list(self.results(model).values())) for model, score in scores.items()})
+
+    @property
+    def gate(self) -> Gate | None:
+        """The outcome of ``--require``, which has to hold on every benchmark; ``None`` without it."""
+        gates = [comparison.gate for comparison in self.benchmarks.values() if comparison.gate is not None]
+        return Gate(gates[0].rule, tuple(one for gate in gates for one in gate.candidates)) if gates else None
+
+    @property
+    def caveats(self) -> list[str]:
+        """What qualifies the scores, a sentence each."""
+        return caveat_lines(
+            (f"{row.result.name} on {benchmark}", caveat)
+            for benchmark, comparison in self.benchmarks.items()
+            for row in comparison.rows
+            for caveat in row.caveats
+        )
+
+    @property
+    def headline(self) -> str:
+        """The answer in a sentence."""
+        from halo_forge.report.leaderboard_text import headline
+
+        return headline(self)
+
+    def _repr_markdown_(self) -> str:
+        """The table, which a notebook shows."""
+        from halo_forge.report.leaderboard_formats import to_markdown
+
+        return to_markdown(self)

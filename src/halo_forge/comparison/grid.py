@@ -1,0 +1,105 @@
+"""Sorts results into models and benchmarks, by what the files say and by where they lie."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Sequence
+
+from halo_forge.errors import quote_path
+from halo_forge.problems.files import stem
+from halo_forge.result import Result
+
+Cells = dict[tuple[str, str], Result]
+"""Results by the names of their model and their benchmark."""
+
+
+def as_grid(results: Sequence[Result]) -> Cells | None:
+    """The results as cells of a table; ``None`` if they are of one benchmark, or share neither model nor benchmark."""
+    groups = _by_benchmark(results)
+    if len(groups) < 2:
+        return None
+    model_of = _model_names(groups)
+    benchmarks = zip(_benchmark_names(groups), groups, strict=True)
+    benchmark_of = {result.path: name for name, group in benchmarks for result in group}
+    if len(set(model_of.values())) == len(groups) == len(results):
+        return None
+    return {(model_of[result.path], benchmark_of[result.path]): result for result in results}
+
+
+def _by_benchmark(results: Sequence[Result]) -> list[list[Result]]:
+    identical: dict[object, list[Result]] = {}
+    for result in results:
+        identical.setdefault((_set_name([result]), _problems([result])), []).append(result)
+    groups: list[list[Result]] = []
+    for group in identical.values():
+        if (earlier := next((earlier for earlier in groups if _are_one_benchmark(earlier, group)), None)) is None:
+            groups.append(group)
+        else:
+            earlier.extend(group)
+    return groups
+
+
+def _are_one_benchmark(ours: Sequence[Result], theirs: Sequence[Result]) -> bool:
+    """Parts, copies and edited versions of a problem set stay together, so that the checks say what differs.
+
+    Models that ran on both are the sign that two sets are meant, even if these overlap or have the same name.
+    """
+    names = {_set_name(ours), _set_name(theirs)}
+    mine, yours = _problems(ours), _problems(theirs)
+    if not mine or not yours:  # totals only
+        return len(names - {None}) < 2
+    ran_on_both = {result.model for result in ours} & {result.model for result in theirs}
+    if len(names - {None}) == 2 and len(ran_on_both) > (1 if mine == yours else 0):
+        return False
+    # HumanEval and HumanEval+ have the same ids, so hashes count too where there are any.
+    hashes = dict(mine)
+    if any(name in hashes and len({digest, hashes[name]} - {None}) < 2 for name, digest in yours):
+        return True
+    is_shard = any(result.setting("shard") for result in (*ours, *theirs))
+    return len(names) == 1 and None not in names and (not ran_on_both or is_shard)
+
+
+def _problems(group: Sequence[Result]) -> frozenset[tuple[str, str | None]]:
+    return frozenset((name, count.hash) for result in group for name, count in (result.problems or {}).items())
+
+
+def _set_name(group: Sequence[Result]) -> str | None:
+    name = group[0].setting("problems", "name")
+    return name if isinstance(name, str) and name else None
+
+
+def _folder(result: Result) -> str:
+    return os.path.basename(os.path.dirname(os.path.abspath(result.path)))
+
+
+def _benchmark_names(groups: Sequence[Sequence[Result]]) -> list[str]:
+    """The names of the problem sets if these differ, otherwise those of their folders or files, otherwise numbers."""
+    sets = [_set_name(group) or "" for group in groups]
+    for names in (sets, [_folder(group[0]) for group in groups], [stem(group[0].path) for group in groups]):
+        if all(names) and len(set(names)) == len(names):
+            return list(map(quote_path, names))
+    return [quote_path(f"{name or 'benchmark'} {number}") for number, name in enumerate(sets, 1)]
+
+
+def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
+    """A row's name for each result, by its path.
+
+    A result of `benchmark score` is named after its file of samples, which differs between benchmarks. Then the names
+    of the result files or of their folders count, if they give fewer rows.
+    """
+    results = [result for group in groups for result in group]
+
+    def tells_apart(names: dict[str, str]) -> bool:
+        return all(len({names[result.path] for result in group}) == len(group) for group in groups)
+
+    models = {result.path: quote_path(result.model or stem(result.path)) for result in results}
+    if tells_apart(models) and all("sampling" in result.run for result in results):
+        return models
+    places = ({r.path: quote_path(stem(r.path)) for r in results}, {r.path: quote_path(_folder(r)) for r in results})
+    options = [models, *(names for names in places if len(set(names.values())) > 1)]
+    repeated = dict(models)
+    for group in groups:
+        counts = Counter(models[result.path] for result in group)
+        repeated |= {result.path: quote_path(result.path) for result in group if counts[models[result.path]] > 1}
+    return min(filter(tells_apart, [*options, repeated]), key=lambda names: len(set(names.values())))

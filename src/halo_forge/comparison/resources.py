@@ -1,0 +1,150 @@
+"""What a model's score costs: file size, memory, speed, energy and money; and which models give the most for each."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from urllib.parse import urlsplit
+
+from halo_forge.result import Result
+from halo_forge.types import Estimate
+
+_THIS_MACHINE = ("localhost", "127.0.0.1", "::1")
+
+
+@dataclass(frozen=True, slots=True)
+class Resource:
+    """Something that a model needs.
+
+    Attributes:
+        key: its name in JSON, in CSV and in the names of figures.
+        unit: what a table shows it in, once it is multiplied by `scale`.
+        of: its amount, from a model's results on one benchmark or several; ``None`` if any of them lacks it.
+    """
+
+    key: str
+    title: str
+    unit: str
+    of: Callable[[Sequence[Result]], float | None]
+    scale: float = 1.0
+    more_is_better: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Point:
+    """A model's score and its amount of a resource. It is `unbeaten` if it lies on the Pareto front."""
+
+    name: str
+    score: Estimate
+    amount: float
+    unbeaten: bool
+
+
+@dataclass(frozen=True, slots=True)
+class TradeOff:
+    """The score against one resource, for the models of which both are known."""
+
+    resource: Resource
+    points: Mapping[str, Point]
+
+    @property
+    def is_a_choice(self) -> bool:
+        """Whether there are amounts to choose between."""
+        return len({point.amount for point in self.points.values()}) > 1
+
+
+def trade_offs(models: Mapping[str, tuple[Estimate, Sequence[Result]]]) -> tuple[TradeOff, ...]:
+    """One for each resource that is known of any model. `models` has each one's score and results, by name."""
+    found = []
+    for resource in RESOURCES:
+        sign = 1 if resource.more_is_better else -1
+        merits = {
+            name: (round(score.value, 12), sign * amount)  # equal scores may differ by rounding errors
+            for name, (score, results) in models.items()
+            if score.value is not None and (amount := resource.of(results)) is not None
+        }
+        points = {
+            name: Point(name, models[name][0], sign * own[1], not any(_beats(other, own) for other in merits.values()))
+            for name, own in merits.items()
+        }
+        if points:
+            found.append(TradeOff(resource, points))
+    return tuple(found)
+
+
+def _beats(one: tuple[float, float], other: tuple[float, float]) -> bool:
+    return one != other and one[0] >= other[0] and one[1] >= other[1]
+
+
+def _size(results: Sequence[Result]) -> float | None:
+    sizes = (result.setting("model", "size_bytes") for result in results)
+    return _largest(size if type(size) is int and 0 < size < 2**63 else None for size in sizes)
+
+
+def _memory(results: Sequence[Result]) -> float | None:
+    """A server is no process of the run, so its memory was not measured."""
+    return _largest(
+        result.hardware.peak_memory_gb if result.hardware and _ran_here(result) and _host(result) is None else None
+        for result in results
+    )
+
+
+def _gpu_memory(results: Sequence[Result]) -> float | None:
+    return _largest(r.hardware.gpu_peak_memory_gb if r.hardware and _ran_here(r) else None for r in results)
+
+
+def _speed(results: Sequence[Result]) -> float | None:
+    if len(results) == 1:
+        return results[0].tokens.per_second
+    tokens = [result.tokens for result in results]
+    seconds = (t.completion / t.per_second if t.completion is not None and t.per_second else None for t in tokens)
+    return _ratio((t.completion for t in tokens), seconds)
+
+
+def _energy(results: Sequence[Result]) -> float | None:
+    return _ratio((r.energy_wh if _ran_here(r) else None for r in results), (r.solved for r in results))
+
+
+def _cost(results: Sequence[Result]) -> float | None:
+    return _ratio((None if r.cost is None else r.cost.total for r in results), (r.solved for r in results))
+
+
+def _ran_here(result: Result) -> bool:
+    """Whether the measured machine ran the model. Otherwise the measurements are of judging alone."""
+    is_scored = "halo_forge" in result.run and "sampling" not in result.run
+    return not is_scored and _host(result) in (None, *_THIS_MACHINE)
+
+
+def _host(result: Result) -> str | None:
+    """The host of the model's server; ``None`` if it had none."""
+    source = str(result.setting("model", "source"))
+    try:
+        return urlsplit(source).hostname if source.startswith(("http://", "https://")) else None
+    except ValueError:
+        return source
+
+
+def _largest(values: Iterable[float | None]) -> float | None:
+    known = _all_known(values)
+    return max(known) if known else None
+
+
+def _ratio(above: Iterable[float | None], below: Iterable[float | None]) -> float | None:
+    numerators, denominator = _all_known(above), sum(_all_known(below))
+    return sum(numerators) / denominator if numerators and denominator else None
+
+
+def _all_known(values: Iterable[float | None]) -> list[float]:
+    """The values; none if one is unknown."""
+    listed = list(values)
+    return [] if None in listed else [value for value in listed if value is not None]
+
+
+RESOURCES = (
+    Resource("size_bytes", "file size", "GB", _size, scale=1e-9),
+    Resource("peak_memory_gb", "peak memory", "GiB", _memory),
+    Resource("gpu_peak_memory_gb", "peak GPU memory", "GiB", _gpu_memory),
+    Resource("tokens_per_second", "speed", "tokens/s", _speed, more_is_better=True),
+    Resource("wh_per_solved", "energy per solved problem", "Wh", _energy),
+    Resource("cost_per_solved", "cost per solved problem", "USD", _cost),
+)

@@ -1,0 +1,87 @@
+"""The numbers behind the charts of the HTML report and behind the figures: pass@k curves and outcomes."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from halo_forge.comparison import Comparison, Leaderboard
+from halo_forge.metrics import mean_pass_at_k
+from halo_forge.result import Result
+from halo_forge.results.beside import Evidence, joined_id
+from halo_forge.types import Estimate, Outcome
+
+_MOST_POINTS = 24  # per curve
+
+
+@dataclass(frozen=True, slots=True)
+class Curve:
+    """pass@k of one result for several k in ascending order, with 95% intervals."""
+
+    name: str
+    points: Mapping[int, Estimate]
+
+
+@dataclass(frozen=True, slots=True)
+class OutcomeCounts:
+    """Samples of one result by outcome, in the order of `Outcome`. Outcomes without samples are left out."""
+
+    name: str
+    counts: Mapping[Outcome, int]
+
+    @property
+    def total(self) -> int:
+        """All samples, including those that could not be judged."""
+        return sum(self.counts.values())
+
+
+def curves(comparison: Comparison) -> list[Curve]:
+    """A curve for each result over the problems that all have. For a result with totals only, the values it states."""
+    counted = [row.result.problems for row in comparison.rows if row.result.problems is not None]
+    common = [name for name in counted[0] if all(name in problems for problems in counted)] if counted else []
+    found = []
+    for row in comparison.rows:
+        problems = row.result.problems
+        if problems is None:
+            total = 0 if row.total is None else row.total
+            stated = {k: v for k, v in sorted(row.result.pass_at_k.items()) if v is not None}
+            points = {k: Estimate(value, None, None, total, 0) for k, value in stated.items()}
+        else:
+            counts = [(problems[name].n, problems[name].c) for name in common]
+            most = min((n for n, _ in counts), default=0)
+            ks = list(range(1, most + 1))
+            if most > _MOST_POINTS:  # a selection that is denser at the beginning
+                ks = sorted({round(most ** (i / (_MOST_POINTS - 1))) for i in range(_MOST_POINTS)})
+            points = {k: mean_pass_at_k(counts, k) for k in ks}
+        found.append(Curve(row.result.name, points))
+    return found
+
+
+def outcome_counts(result: Result, evidence: Evidence) -> OutcomeCounts | None:
+    """Outcomes as stated by the result, or else counted from its samples; ``None`` if neither has them."""
+    stated = result.outcomes or Counter(answer.verdict.outcome.value for answer in evidence.answers)
+    counts = {outcome: n for outcome in Outcome if (n := stated.get(outcome.value, 0))}
+    return OutcomeCounts(result.name, counts) if counts else None
+
+
+def outcome_bars(results: Sequence[Result], evidences: Sequence[Evidence]) -> list[OutcomeCounts]:
+    """The outcomes of the results that have any. Each result has its evidence, in the same order."""
+    return [bar for pair in zip(results, evidences, strict=True) if (bar := outcome_counts(*pair)) is not None]
+
+
+def results_by_model(compared: Comparison | Leaderboard) -> list[Result]:
+    """A result for each row. For a leaderboard it has only counts, and each benchmark is a category."""
+    if isinstance(compared, Comparison):
+        return [row.result for row in compared.rows]
+    joined = []
+    for model in compared.models:
+        results = compared.results(model)
+        problems = {
+            joined_id(benchmark, name): count.model_copy(update={"category": benchmark})
+            for benchmark, result in results.items()
+            for name, count in (result.problems or {}).items()
+        }
+        outcomes = sum((Counter(result.outcomes) for result in results.values()), Counter[str]())
+        joined.append(Result.model_construct(name=model, pass_at_k={}, problems=problems, outcomes=dict(outcomes)))
+    return joined

@@ -1,0 +1,63 @@
+"""Builds the content of a leaderboard's page, from the same parts as the report of results on one benchmark."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from halo_forge.comparison import Leaderboard
+from halo_forge.report.chart_data import results_by_model
+from halo_forge.report.comparison_text import against_baseline
+from halo_forge.report.gate_text import gate_lines
+from halo_forge.report.html.build import Content, flat_settings, outcome_section, setting_rows, verdict_on
+from halo_forge.report.html.effort import resource_section
+from halo_forge.report.html.parts import Section
+from halo_forge.report.leaderboard_text import legend, score_tables
+from halo_forge.results.beside import Evidence
+
+
+def leaderboard_content(board: Leaderboard, evidences: Sequence[Evidence], cuts: Sequence[str]) -> Content:
+    """The complete content. Each model has the evidence of all its benchmarks, in the order of the models."""
+    first, *further = score_tables(board)
+    sections = (
+        *(
+            Section(f"scores-{number}", next(iter(table[0])), table=table, keyed=True, open_table=True)
+            for number, table in enumerate(further, 2)
+        ),
+        resource_section(board),
+        outcome_section(results_by_model(board), evidences),
+    )
+    settings = [
+        dict(flat_settings({benchmark: result.run for benchmark, result in board.results(model).items()}))
+        for model in board.models
+    ]
+    gaps = [
+        f"{model} on {gap}" for model, evidence in zip(board.models, evidences, strict=True) for gap in evidence.gaps
+    ]
+    return Content(
+        title=", ".join(board.benchmarks),
+        headline=board.headline,
+        subline="",
+        summary=first,
+        summary_legend=legend(board),
+        verdicts=[
+            verdict_on(pair, f"{benchmark}: {line}")
+            for benchmark, comparison in board.benchmarks.items()
+            for pair, line in against_baseline(comparison)
+            if pair.distinguishable and pair.b == board.baseline
+        ],
+        gate=gate_lines(board),
+        warnings=list(_warnings(board)),
+        remarks=board.remarks,
+        notes=[*gaps, *cuts],
+        models=board.models,
+        sections=[section for section in sections if section is not None],
+        settings=list(setting_rows(settings)),
+    )
+
+
+def _warnings(board: Leaderboard) -> Iterator[str]:
+    yield from (f"FORCED, not comparable: {line}" for line in board.forced)
+    yield from board.caveats
+    for model in board.models:
+        if any(result.setting("sandbox", "tier") == "unsafe" for result in board.results(model).values()):
+            yield f"{model}: NO SANDBOX was used; these programs ran with their user's own rights"

@@ -1,0 +1,27 @@
+"""Shows a `Leaderboard` at a terminal."""
+
+from __future__ import annotations
+
+from rich.console import Console, Group, RenderableType
+from rich.text import Text
+
+from halo_forge.comparison import Leaderboard
+from halo_forge.report.comparison_terminal import fitted_tables, gate_texts, resource_lines
+from halo_forge.report.leaderboard_text import legend, score_tables
+from halo_forge.report.terminal import warning
+
+
+def render(board: Leaderboard, console: Console) -> RenderableType:
+    """The complete output, top to bottom. The width of `console` decides whether a table has to be split."""
+    first, *further = score_tables(board)
+    parts: list[RenderableType] = [Text(board.headline, "bold"), Text(), *fitted_tables(first, console)]
+    parts += [Text(line, "dim") for line in legend(board)]
+    for table in further:
+        parts += [Text(), *fitted_tables(table, console)]
+    if caveats := board.caveats:
+        parts += [Text(), *map(warning, caveats)]
+    parts += resource_lines(board, console)
+    forced = [Text(f"FORCED, not comparable: {line}", "bold red") for line in board.forced]
+    for lines in (forced + [Text(f"note: {line}") for line in board.remarks], gate_texts(board)):
+        parts += [Text(), *lines] if lines else []
+    return Group(*parts)

@@ -1,0 +1,79 @@
+"""Describes a `Leaderboard` in sentences, and as columns of text for the terminal, Markdown, LaTeX and HTML."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+
+from halo_forge.comparison import Leaderboard, Row, Standing
+from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, pass_at_k_cell, rate_cell
+from halo_forge.report.terminal import pluralise
+
+MARKS = {Standing.BEST: "★", Standing.TIED: "≈"}
+
+
+def headline(board: Leaderboard) -> str:
+    """Which models keep up with the best everywhere, for readers who read nothing else."""
+    standings = {name: found for name in board.benchmarks if (found := board.standings(name))}
+    size = f"{pluralise(len(board.models), 'model')} on {pluralise(len(board.benchmarks), 'benchmark')}"
+    if not standings:
+        return f"{size}; none has two models to test against each other."
+    leading = [model for model in board.models if all(found.get(model) in MARKS for found in standings.values())]
+    where = "every benchmark" if len(standings) == len(board.benchmarks) else ", ".join(standings)
+    if not leading:
+        return f"{size}. No model keeps up with the best at pass@{board.k} on {where}."
+    if len(leading) == 1 and all(found[leading[0]] is Standing.BEST for found in standings.values()):
+        tied = [name for name, found in standings.items() if sum(one in MARKS for one in found.values()) > 1]
+        but = f", but not distinguishable from all others on {', '.join(tied)}" if tied else ""
+        return f"{size}. {leading[0]} is the best at pass@{board.k} on {where}{but}."
+    return f"{size}. The best at pass@{board.k}, or not distinguishable from it, on {where}: {', '.join(leading)}."
+
+
+def legend(board: Leaderboard) -> list[str]:
+    """The line that explains the marks, if the table has any."""
+    if not any(map(board.standings, board.benchmarks)):
+        return []
+    mean = "; the mean is not tested" if len(board.benchmarks) > 1 else ""
+    return [f"★ the best score; ≈ not distinguishable from it (paired test at 5%, Holm's correction){mean}"]
+
+
+def score_tables(board: Leaderboard) -> list[Table]:
+    """Models by benchmarks: the table with the standings, then one for each further k and metric."""
+    first = _table(board, f"pass@{board.k}", partial(pass_at_k_cell, k=board.k))
+    for benchmark in board.benchmarks:
+        standings, title = board.standings(benchmark), _title(board, benchmark)
+        for model, cells in zip(board.models, first, strict=True):
+            if (standing := standings.get(model)) in MARKS:
+                cells[title] = replace(cells[title], value=f"{MARKS[standing]} {cells[title].value}", tone="leading")
+    if len(board.benchmarks) > 1:
+        for model, cells in zip(board.models, first, strict=True):
+            cells["mean"] = Cell(UNKNOWN if (mean := board.mean(model)) is None else f"{100 * mean:.1f}%")
+    metrics = next(iter(board.benchmarks.values())).rows[0].metrics
+    return [
+        first,
+        *(_table(board, f"pass@{k}", partial(pass_at_k_cell, k=k)) for k in board.ks[1:]),
+        *(_table(board, name, partial(_metric_cell, name=name)) for name in metrics),
+    ]
+
+
+def _table(board: Leaderboard, measure: str, cell_of: Callable[[Row], Cell]) -> Table:
+    return [
+        {
+            measure: Cell(model),
+            **{
+                _title(board, name): Cell("no result") if (row := board.row(model, name)) is None else cell_of(row)
+                for name in board.benchmarks
+            },
+        }
+        for model in board.models
+    ]
+
+
+def _title(board: Leaderboard, benchmark: str) -> str:
+    """A benchmark's name with its number of problems."""
+    return f"{benchmark} ({max(row.total or 0 for row in board.benchmarks[benchmark].rows)})"
+
+
+def _metric_cell(row: Row, name: str) -> Cell:
+    return rate_cell(row.metrics[name])

@@ -1,0 +1,77 @@
+"""Shows file size, memory, speed, energy and cost beside the score."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from halo_forge.comparison import Comparison, Leaderboard
+from halo_forge.comparison.resources import RESOURCES, Resource, TradeOff
+from halo_forge.report.comparison_text import UNKNOWN, Cell, Table
+from halo_forge.report.terminal import format_percent
+from halo_forge.types import JSONObject
+
+UNBEATEN = "* no other model beats this one in both the score and this column"
+
+
+def score_title(compared: Comparison | Leaderboard) -> str:
+    """The name of the score that resources are held against."""
+    is_mean = isinstance(compared, Leaderboard) and len(compared.benchmarks) > 1
+    return f"{'mean ' if is_mean else ''}pass@{compared.k}"
+
+
+def format_amount(resource: Resource, amount: float) -> str:
+    """``4.68 GB``, ``105 MB``, ``1250 tokens/s``."""
+    value, unit = amount * resource.scale, resource.unit
+    if unit == "GB" and value < 1:
+        value, unit = 1000 * value, "MB"
+    return f"{value:.0f} {unit}" if value >= 100 else f"{value:.3g} {unit}"
+
+
+def shown_trade_offs(compared: Comparison | Leaderboard) -> Sequence[TradeOff]:
+    """All known resources; none if the models differ in none of them."""
+    found = compared.trade_offs
+    return found if any(trade_off.is_a_choice for trade_off in found) else ()
+
+
+def resource_table(compared: Comparison | Leaderboard) -> Table:
+    """A row for each model and a column for each of `shown_trade_offs`."""
+    found = shown_trade_offs(compared)
+    scores = {name: point.score for trade_off in found for name, point in trade_off.points.items()}
+    return [
+        {"model": Cell(name), score_title(compared): Cell(format_percent(scores[name])), **resource_cells(found, name)}
+        for name in model_names(compared)
+        if name in scores
+    ]
+
+
+def resource_cells(found: Sequence[TradeOff], name: str) -> dict[str, Cell]:
+    """A model's amounts, by the titles of their columns."""
+    cells = {}
+    for trade_off in found:
+        cell = Cell(UNKNOWN)
+        if (point := trade_off.points.get(name)) is not None:
+            mark = "* " if point.unbeaten and trade_off.is_a_choice else ""
+            cell = Cell(mark + format_amount(trade_off.resource, point.amount))
+        cells[trade_off.resource.title] = cell
+    return cells
+
+
+def resource_legend(compared: Comparison | Leaderboard) -> list[str]:
+    """The line that explains the mark, if the table has it."""
+    return [UNBEATEN] if shown_trade_offs(compared) else []
+
+
+def amounts(found: Sequence[TradeOff], name: str) -> Iterator[tuple[str, float | None]]:
+    """A model's amount of every resource, unrounded, by key."""
+    known = {one.resource.key: one.points[name].amount for one in found if name in one.points}
+    return ((resource.key, known.get(resource.key)) for resource in RESOURCES)
+
+
+def pareto_fronts(found: Sequence[TradeOff]) -> JSONObject:
+    """By the key of each known resource, the models that no other beats in both it and the score."""
+    return {one.resource.key: [name for name, point in one.points.items() if point.unbeaten] for one in found}
+
+
+def model_names(compared: Comparison | Leaderboard) -> Sequence[str]:
+    """The rows' names, in order."""
+    return compared.models if isinstance(compared, Leaderboard) else [row.result.name for row in compared.rows]

@@ -1,0 +1,75 @@
+"""Writes the tables and sentences of a comparison or a leaderboard as CSV, Markdown and LaTeX."""
+
+from __future__ import annotations
+
+import csv
+import io
+from collections.abc import Iterator, Mapping, Sequence
+
+from halo_forge.comparison import Comparison, GateOutcome, Leaderboard
+from halo_forge.report.comparison_text import Table
+from halo_forge.report.escaping import for_csv, for_latex, for_markdown, printable
+from halo_forge.report.gate_text import gate_lines
+from halo_forge.report.resource_text import (
+    model_names,
+    resource_cells,
+    resource_legend,
+    resource_table,
+    shown_trade_offs,
+)
+
+_GATE_MARKS = {GateOutcome.PASSED: "✅", GateOutcome.FAILED: "❌", GateOutcome.UNDECIDED: "❔"}
+_LATEX_MARKS = str.maketrans({"★": r"$\star$", "≈": r"$\approx$"})
+
+
+def csv_text(rows: Sequence[Mapping[str, object]]) -> str:
+    """Rows with the same keys, under a line with these keys."""
+    text = io.StringIO()
+    for line in (rows[0], *(row.values() for row in rows)):
+        csv.writer(text, lineterminator="\n").writerow(for_csv(one) if isinstance(one, str) else one for one in line)
+    return text.getvalue()
+
+
+def markdown_text(compared: Comparison | Leaderboard, tables: Sequence[Table], sentences: Sequence[str]) -> str:
+    """The outcome of the gate, then `tables` and `sentences`, then the resources."""
+    blocks = [
+        *(f"{_GATE_MARKS[kind]} **{kind.upper()}**: {for_markdown(line)}" for kind, line in gate_lines(compared)),
+        *map(_markdown_table, tables),
+        *map(for_markdown, [*sentences, *_doubts(compared)]),
+    ]
+    if resources := resource_table(compared):
+        blocks += [_markdown_table(resources), *map(for_markdown, resource_legend(compared))]
+    return "\n\n".join(blocks) + "\n"
+
+
+def latex_text(compared: Comparison | Leaderboard, tables: Sequence[Table], sentences: Sequence[str]) -> str:
+    """A tabular for each table, for the booktabs package. The first has the resources too; sentences are comments."""
+    gate = [f"{outcome.upper()}: {line}" for outcome, line in gate_lines(compared)]
+    comments = [f"% {printable(line)}" for line in (*gate, *sentences, *resource_legend(compared), *_doubts(compared))]
+    found, (first, *further) = shown_trade_offs(compared), tables
+    first = [row | resource_cells(found, name) for row, name in zip(first, model_names(compared), strict=True)]
+    return "\n".join([*comments, *(line for table in (first, *further) for line in _latex_table(table))]) + "\n"
+
+
+def _doubts(compared: Comparison | Leaderboard) -> Iterator[str]:
+    yield from (f"WARNING: {line}" for line in compared.caveats)
+    yield from (f"FORCED, not comparable: {line}" for line in compared.forced)
+    yield from (f"note: {line}" for line in compared.remarks)
+
+
+def _markdown_table(table: Table) -> str:
+    titles, *rows = ([for_markdown(text) for text in line] for line in _lines(table))
+    return "\n".join(f"| {' | '.join(line)} |" for line in (titles, ["---", *["---:"] * (len(titles) - 1)], *rows))
+
+
+def _latex_table(table: Table) -> list[str]:
+    titles, *rows = (" & ".join(map(for_latex, line)).translate(_LATEX_MARKS) + r" \\" for line in _lines(table))
+    begin = rf"\begin{{tabular}}{{l{'r' * (len(table[0]) - 1)}}}"
+    return [begin, r"\toprule", titles, r"\midrule", *rows, r"\bottomrule", r"\end{tabular}"]
+
+
+def _lines(table: Table) -> Iterator[list[str]]:
+    """The titles, then the cells of each row, on one line each."""
+    yield list(table[0])
+    for row in table:
+        yield [f"{cell.value} ({cell.below})" if cell.below else cell.value for cell in row.values()]
