@@ -276,6 +276,7 @@ class Problem:
         fault: why no answer to this problem can be judged, if so. Its samples become `Outcome.JUDGE_ERROR`.
         limit_per_test: whether the time limit applies to each test separately. `tests` are then bare asserts, one on
             each line.
+        any_language: whether an answer is judged in the language of its code block; `language` is the one asked for.
         in_process: for Python, whether the tests run in the solution's process. They can then patch and observe it, but
             a solution can also forge a pass.
         checker: judges the output of each case, instead of `comparison`.
@@ -313,6 +314,7 @@ class Problem:
     checker: Checker | None = None
     interactor: Checker | None = None
     submissions: tuple[Submission, ...] = ()
+    any_language: bool = False
 
     @property
     def test_style(self) -> TestStyle:
@@ -353,6 +355,7 @@ class Problem:
             **_unless(None, tests=self.tests, entry_point=self.entry_point, preamble=self.preamble),
             **_unless(Framework.ASSERTS, framework=self.framework),
             **_unless(False, prompt_is_code=self.prompt_is_code, limit_per_test=self.limit_per_test),
+            **_unless(False, any_language=self.any_language),
             **_unless((), stop=self.stop),
             **_unless(False, in_process=self.in_process, stop_at_first_failure=self.stop_at_first_failure),
         }

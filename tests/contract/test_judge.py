@@ -84,7 +84,7 @@ def test_answers_get_verdicts_in_order(judge: Judge) -> None:
     ("fields", "words"),
     [
         ({"tests": ""}, "'tests' is empty"),
-        ({"test": "assert add(1, 2) == 3"}, "'test' is not a key; did you mean 'tests'?"),
+        ({"tets": "assert add(1, 2) == 3"}, "'tets' is not a key; did you mean 'tests'?"),
         ({"output": "3"}, "did you mean 'expected_output'?"),
         ({"language": "pyton"}, "did you mean 'python'?"),
     ],

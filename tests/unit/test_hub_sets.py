@@ -118,9 +118,9 @@ def test_bigcodebench_asks_in_code_or_in_words(serve: Serve) -> None:
     assert complete.test_style is instruct.test_style is TestStyle.UNITTEST
 
 
-def test_bigcodebench_is_not_judged_where_the_tests_reach_into_the_answers_process() -> None:
+def test_bigcodebench_is_judged_in_one_process() -> None:
     found = load_problems(str(FORMATS / "bigcodebench.jsonl"))
-    assert [problem.fault is None for problem in found.problems] == [True, False]
+    assert [(problem.fault, problem.in_process) for problem in found.problems] == [(None, True)] * 2
 
 
 def test_an_unknown_part_of_a_benchmark_is_answered_with_those_that_exist() -> None:
@@ -195,3 +195,43 @@ def test_what_a_data_set_does_not_have_is_named(serve: Serve, name: str, message
     with serve(EVALS | others, {"datasets/org/evals": CARD}), pytest.raises(ProblemFileError) as caught:
         load_problems(name)
     assert str(caught.value).startswith(message)
+
+
+def contest(name: str) -> bytes:
+    return json.dumps({"id": name, "question": "Echo.", "tests": '{"inputs": ["1"], "outputs": ["1"]}'}).encode()
+
+
+DEEPCODER = "datasets/agentica-org/DeepCoder-Preview-Dataset"
+PARTS = {"primeintellect": ["train"], "taco": ["train"], "lcbv5": ["train", "test"], "codeforces": ["test"]}
+FOR_TRAINING = {
+    "datasets/codeparrot/apps/train.jsonl": contest("train"),
+    "datasets/codeparrot/apps/test.jsonl": contest("test"),
+    "datasets/sigcp/hardtests_tests/data/train-0.jsonl": b'{"pid": "a", "test_cases": [{"input": "1", "output": "1"}]}',
+    "datasets/sigcp/hardtests_problems/data/train-0.jsonl": b'{"pid": "a", "question_content": "Echo."}',
+    **{f"{DEEPCODER}/{part}/{split}-0.jsonl": contest(f"{part}-{split}") for part in PARTS for split in PARTS[part]},
+}
+DEEPCODER_CARD = {
+    "configs": [
+        {"config_name": part, "data_files": [{"split": split, "path": f"{part}/{split}-*"} for split in splits]}
+        for part, splits in PARTS.items()
+    ]
+}
+
+
+@pytest.mark.parametrize(
+    ("name", "ids"),
+    [
+        ("apps", ["train"]),
+        ("apps:test", ["test"]),
+        ("deepcoder", ["primeintellect-train", "taco-train", "lcbv5-train"]),
+        ("deepcoder:lcbv5:test", ["lcbv5-test"]),
+        ("deepcoder:codeforces", ["codeforces-test"]),
+        ("hardtests", ["a"]),
+    ],
+)
+def test_a_set_for_training_is_pinned_when_it_is_first_fetched(serve: Serve, name: str, ids: list[str]) -> None:
+    with serve(FOR_TRAINING, {DEEPCODER: DEEPCODER_CARD}):
+        loaded = load_problems(name)
+    assert ([problem.id for problem in loaded.problems], loaded.revision) == (ids, REVISION)
+    assert loaded.problems[0].prompt.startswith("Echo.")
+    assert load_problems(name) == loaded  # without the hub

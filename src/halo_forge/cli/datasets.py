@@ -8,7 +8,7 @@ from collections import Counter
 from halo_forge.cli.terminal import out
 from halo_forge.errors import UserError
 from halo_forge.problems import load_problems, problem_set_names
-from halo_forge.problems.benchmarks import BENCHMARKS
+from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.report.terminal import plain_table
 
 _SHOWN = 200  # characters of a prompt, at most
@@ -33,6 +33,13 @@ def list_sets() -> None:
     for column in table.columns:
         column.min_width = max(len(str(cell)) for cell in column.cells)
     out().print("\nOn the Hugging Face hub, fetched when first used:\n")
+    out().print(table, soft_wrap=True)
+    table = plain_table("set", "content", "from")
+    for name, data_set in DATA_SETS.items():
+        table.add_row(name, data_set.content, data_set.repository)
+    for column in table.columns:
+        column.min_width = max(len(str(cell)) for cell in column.cells)
+    out().print("\nFor training, from the hub too; NAME:test is the test split (docs/datasets.md):\n")
     out().print(table, soft_wrap=True)
     out().print(
         "\nOthers of the hub: OWNER/DATASET[:CONFIG][:SPLIT]. Your own: a .jsonl, .csv or .parquet file, one problem a "

@@ -129,7 +129,8 @@ def _run(options: FullOptions, parts: Split) -> int:
 def _check_judging(options: FullOptions, settings: RunSettings, listener: Listener, cancel: threading.Event) -> None:
     """Check that the problems can be judged, before anything is written: a run with a mistake could not be resumed."""
     for prompts in dict.fromkeys(filter(None, (options.prompts, options.train_prompts))):
-        with open_judging(load_problems(prompts), settings, listener, cancel):
+        limit = None if prompts == options.train_prompts else options.limit
+        with open_judging(load_problems(prompts, limit), settings, listener, cancel):
             pass
 
 

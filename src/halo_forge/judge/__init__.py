@@ -17,15 +17,10 @@ from contextlib import contextmanager, suppress
 from typing import Any
 from weakref import WeakSet
 
-from halo_forge.errors import UserError, quote
+from halo_forge.errors import UserError
 from halo_forge.judge.client import JudgingClient, no_verdict
-from halo_forge.problems.base import read_problem
-from halo_forge.problems.files import Record, Source
-from halo_forge.problems.findings import Findings
-from halo_forge.problems.jsonl import FORMAT
-from halo_forge.types import Language, Limits, Problem, Sample, TestStyle, Verdict
-
-_SOURCE = Source("judge", UserError)
+from halo_forge.problems.rows import read_row
+from halo_forge.types import Language, Limits, Problem, Sample, Verdict
 
 
 class Judge:
@@ -73,7 +68,7 @@ class Judge:
             UserError: the problem is not valid, or the judge is closed. The future raises one if the sandbox or a
                 compiler does not work on this machine.
         """
-        return self._submit(answer, _checked(problem, 1))
+        return self._submit(answer, read_row(problem))
 
     def submit_sample(self, problem: Problem, sample: Sample) -> Future[Verdict]:
         """Like `submit`, for the types that halo-forge itself uses."""
@@ -91,7 +86,7 @@ class Judge:
     def batch(
         self, answers: Iterable[str], problems: Iterable[Mapping[str, Any]], *, deadline_s: float | None = None
     ) -> list[Verdict]:
-        """Judge answers to problems, in order.
+        """Judge answers to problems, in order. A problem may also be a row of a data set (docs/datasets.md).
 
         What is not judged after `deadline_s` seconds is stopped and gets no verdict (`judge_error`).
         """
@@ -123,7 +118,7 @@ class Judge:
     ) -> Iterator[tuple[Future[Verdict], str]]:
         """Submit each answer when it is asked for, and yield its future with the problem's id."""
         for number, (answer, fields) in enumerate(zip(answers, problems, strict=True), 1):
-            problem = _checked(fields, number)
+            problem = read_row(fields, number=number)
             yield self._submit(answer, problem), problem.id
 
     def _submit(self, answer: str, problem: Problem) -> Future[Verdict]:
@@ -155,18 +150,6 @@ def _after_fork() -> None:
 
 
 os.register_at_fork(after_in_child=_after_fork)
-
-
-def _checked(fields: Mapping[str, Any], number: int) -> Problem:
-    record = Record(number, {"prompt": "-", "id": "-", **fields}, "problem")  # judging needs neither
-    problem = read_problem(record, FORMAT, _SOURCE)
-    if problem.test_style is TestStyle.COMPILE:
-        keys = Findings(FORMAT)
-        for key in fields:
-            if key not in FORMAT.keys and (meant := keys.similar(key)) in FORMAT.tests:
-                advice = f"did you mean {quote(str(meant))}? Without tests, every answer that compiles passes"
-                raise _SOURCE.bad(f"{quote(key)} is not a key; {advice}", record)
-    return problem
 
 
 @contextmanager

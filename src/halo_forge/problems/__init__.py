@@ -11,6 +11,9 @@ Nothing here judges code or runs code from a data set.
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from dataclasses import replace
+
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.selection import Selection
 
@@ -24,14 +27,17 @@ def load_problems(
     since: str | None = None,
     until: str | None = None,
     shuffle: int | None = None,
+    only: Collection[str] | None = None,
 ) -> ProblemSet:
     """The problems of a built-in set, a plug-in's set or a file, in order; with `limit`, only the first `limit`.
 
-    The whole file is checked, whatever the limit.
+    The first 16 MB of a file are checked whatever the limit. Beyond them, only the chosen problems are read, and their
+    tests are kept on disk.
 
     Args:
         since, until: only problems of contests from and up to this day (``2025-01-31``) or month (``2025-01``).
         shuffle: the seed of a random order, in which the limit then applies.
+        only: of the problems that are left, those with these ids (`ProblemSet.only`).
 
     Raises:
         ProblemFileError: the set or file does not exist, or has an error. The message is one line,
@@ -39,7 +45,10 @@ def load_problems(
     """
     from halo_forge.problems.registry import load  # pydantic is slow to import, and --help does not need it
 
-    return load(name_or_path, Selection.of(limit, since, until, shuffle))
+    selection = Selection.of(limit, since, until, shuffle)
+    if only is None:
+        return load(name_or_path, selection)
+    return load(name_or_path, replace(selection, needed=frozenset(only))).only(only)
 
 
 def problem_set_names() -> list[str]:

@@ -7,7 +7,7 @@ Records come from `halo_forge.problems.files`.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Set
 from dataclasses import dataclass, field, replace
 
 from halo_forge.errors import ProblemFileError, quote
@@ -16,7 +16,10 @@ from halo_forge.problems.files import Record, Source, reject_nan
 from halo_forge.problems.findings import Finding, Findings, caveats_of
 from halo_forge.problems.ids import Spellings, positional_id
 from halo_forge.problems.selection import ALL, Selection, Selector
+from halo_forge.problems.spill import Spill, size_of_tests
 from halo_forge.types import Caveat, JSONObject, Limits, Problem
+
+LARGE_BYTES = 16 * 1024 * 1024  # of a file; what follows them is read only if it is chosen
 
 
 def problems_hash(problems: Iterable[Problem]) -> str:
@@ -148,6 +151,10 @@ class Format:
         tests: the optional keys that decide how an answer is tested.
         other_names: names that other tools use for some of the keys, to suggest the right key.
         renamed: by another name that is read too, the key that it stands for in a record.
+        of_record: chooses another format for each record.
+        read_keys: further keys of a record that are not reported as unread.
+        without_tests: the id of a record that is left out because it has no tests; ``None`` for the others.
+        repeats_ids: whether an id that is used again gets the record's number appended, instead of being refused.
     """
 
     keys: frozenset[str]
@@ -160,6 +167,10 @@ class Format:
     other_names: Mapping[str, str] = field(default_factory=dict)
     required: frozenset[str] = frozenset()
     renamed: Callable[[JSONObject], Mapping[str, str]] = lambda data: {}
+    of_record: Callable[[JSONObject], Format] | None = None
+    read_keys: Callable[[JSONObject], Set[str]] = lambda data: frozenset()
+    without_tests: Callable[[Record], str | None] = lambda record: None
+    repeats_ids: bool = False
 
 
 def build_set(
@@ -170,40 +181,85 @@ def build_set(
     Raises:
         ProblemFileError: a record is invalid, an id is used twice, there is no record, or no problem can be judged.
     """
-    selector, findings = Selector(selection, source), Findings(form)
-    problems: dict[int, Problem] = {}  # by position
-    places: dict[str, str] = {}
-    earlier_ids: dict[str, str] = {}
-    admitted = []
+    selector, found = Selector(selection, source), _Found(source)
+    admitted, size = [], 0
     for position, record in enumerate(records):
-        if selector.admits(position, record):
-            admitted.append(position)
+        is_large, size = size > LARGE_BYTES, size + record.size
+        own_form = form if form.of_record is None else form.of_record(record.data)
+        if (untested := own_form.without_tests(record)) is not None:
+            found.untested.add(untested)
+        elif (is_chosen := selector.admits(position, record)) or not is_large:
+            admitted += [position] * is_chosen
+            problem = found.add(position, record, own_form, spills=is_large)
+            size += max(0, size_of_tests(problem) - record.size)  # they may have been packed
+            if form.of_record is not None and "id" not in record.data and problem.id != positional_id(record):
+                found.earlier_ids[positional_id(record)] = problem.id
+        else:
+            found.is_read_whole = False
+        found.records = position + 1
+        if size > LARGE_BYTES and selector.is_complete(found.places.keys()):
+            found.is_read_whole = False
+            break
+    whole = found.problem_set(name, origin, form.limits)
+    return whole if selection == ALL else whole._with(tuple(found.problems[at] for at in selector.ordered(admitted)))
+
+
+class _Found:
+    """What the records of a file have given so far."""
+
+    def __init__(self, source: Source) -> None:
+        self.records = 0
+        self.problems: dict[int, Problem] = {}  # by position
+        self.untested: set[str] = set()
+        self.earlier_ids: dict[str, str] = {}
+        self.is_read_whole = True
+        self._source = source
+        self.places: dict[str, str] = {}  # by id
+        self._findings: dict[int, Findings] = {}  # by the identity of their format
+        self._spill = Spill()
+
+    def add(self, position: int, record: Record, form: Format, *, spills: bool) -> Problem:
+        """Add the problem of a record, and return it. If it `spills`, its tests are kept on disk."""
         if not form.odd_numbers:
-            reject_nan(record, source)
-        problem = read_problem(record, form, source)
-        if problem.id in places:
-            raise source.bad(f"the id {quote(problem.id)} is that of {places[problem.id]} too; make it unique", record)
-        problems[position], places[problem.id] = problem, record.place
-        if "id" in form.renamed(record.data).values():
-            earlier_ids[positional_id(record)] = problem.id
-        findings.add(record, problem)
-    if not problems:
-        raise source.bad("there is no problem in it; write one JSON object a line, each with a 'prompt'")
-    every = tuple(problems.values())
-    if all(problem.fault is not None for problem in every):
-        raise source.error(str(every[0].fault))
-    found = findings.found()
-    whole = ProblemSet(
-        name,
-        origin,
-        every,
-        notes=(*source.notes, *findings.notes()),
-        limits=form.limits,
-        caveats=caveats_of(found, every),
-        findings=found,
-        earlier_ids=earlier_ids,
-    )
-    return whole if selection == ALL else whole._with(tuple(problems[at] for at in selector.ordered(admitted)))
+            reject_nan(record, self._source)
+        problem = read_problem(record, form, self._source)
+        if problem.id in self.places and form.repeats_ids:
+            problem = replace(problem, id=f"{problem.id}@{record.number}")
+        if (other := self.places.get(problem.id)) is not None:
+            raise self._source.bad(f"the id {quote(problem.id)} is that of {other} too; make it unique", record)
+        self.places[problem.id] = record.place
+        self.problems[position] = self._spill.store(problem) if spills else problem
+        if id(form) not in self._findings:
+            self._findings[id(form)] = Findings(form)
+        self._findings[id(form)].add(record, problem)
+        return problem
+
+    def problem_set(self, name: str, origin: str, limits: Limits) -> ProblemSet:
+        """The set of all problems that were read."""
+        problems, notes = tuple(self.problems.values()), list(self._source.notes)
+        if not problems and self.untested:
+            raise self._source.bad("no row has tests that can be read; docs/datasets.md lists the shapes that can")
+        if not problems:
+            raise self._source.bad("there is no problem in it; write one JSON object a line, each with a 'prompt'")
+        if self.is_read_whole and all(problem.fault is not None for problem in problems):
+            raise self._source.error(str(problems[0].fault))
+        if self.untested:
+            notes.append(f"rows that are left out because they have no tests: {len(self.untested)}")
+        findings = tuple(finding for one in self._findings.values() for finding in one.found())
+        order = (self.problems[at].id if at in self.problems else None for at in range(self.records))
+        return ProblemSet(
+            name,
+            origin,
+            problems,
+            notes=(*notes, *(note for one in self._findings.values() for note in one.notes())),
+            left_out=frozenset(self.untested - self.places.keys()),
+            limits=limits,
+            caveats=caveats_of(findings, problems),
+            findings=findings,
+            earlier_ids=self.earlier_ids,
+            order=() if self.records == len(problems) else tuple(order),
+            is_read_whole=self.is_read_whole,
+        )
 
 
 def read_problem(record: Record, form: Format, source: Source) -> Problem:

@@ -1,4 +1,4 @@
-"""The benchmarks with a name of their own. Each is one entry: where its problems are on the Hugging Face hub."""
+"""The benchmarks and data sets with a name of their own. Each is one entry: where it is on the Hugging Face hub."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from halo_forge.problems import bigcodebench, evalplus, livecodebench, mbpp, multipl_e
-from halo_forge.problems.hub import HubSet
+from halo_forge.problems.hub import DataSet, HubSet
 
 _BIGCODEBENCH = HubSet(
     "bigcode/bigcodebench", "b74c0d0bf70d2c0bc459be537895cca163007f1a", ("data/v0.1.4-00000-of-00001.parquet",),
@@ -60,3 +60,23 @@ BENCHMARKS: Mapping[str, HubSet] = {
     "bigcodebench": _BIGCODEBENCH,
     "bigcodebench:instruct": replace(_BIGCODEBENCH, form=bigcodebench.INSTRUCT_FORMAT),
 }  # fmt: skip
+
+DATA_SETS: Mapping[str, DataSet] = {
+    "apps": DataSet("codeparrot/apps", "contests, Codewars, LeetCode", files="{split}.jsonl"),
+    "taco": DataSet("BAAI/TACO", "contests, Codewars, LeetCode", files="ALL/{split}-*.parquet"),
+    "code-contests": DataSet("deepmind/code_contests", "contests"),
+    "code-contests-plus": DataSet("ByteDance-Seed/Code-Contests-Plus", "contests, with checkers", ("1x",)),
+    "codeforces": DataSet("open-r1/codeforces", "contests, with checkers", ("verifiable",)),
+    "hardtests": DataSet("sigcp/hardtests_tests", "contests, with checkers", questions="sigcp/hardtests_problems"),
+    "deepcoder": DataSet("agentica-org/DeepCoder-Preview-Dataset", "contests", ("primeintellect", "taco", "lcbv5")),
+    "eurus": DataSet("PRIME-RL/Eurus-2-RL-Data", "contests"),
+    "skywork": DataSet("Skywork/Skywork-OR1-RL-Data", "contests, LeetCode", split="code"),
+    "code-r1": DataSet("ganler/code-r1-12k", "contests, LeetCode"),
+    "primeintellect": DataSet("PrimeIntellect/verifiable-coding-problems", "contests"),
+    "nemotron": DataSet("nvidia/Nemotron-RL-coding-competitive_coding", "contests"),
+    "rstar-coder": DataSet("microsoft/rStar-Coder", "contests, LeetCode", ("seed_testcase",)),
+    "leetcode": DataSet("newfacade/LeetCodeDataset", "LeetCode"),
+    "kodcode": DataSet("KodCode/KodCode-V1", "functions, with pytest"),
+    "acecode": DataSet("TIGER-Lab/AceCode-87K", "functions, with asserts"),
+    "opencodeinstruct": DataSet("nvidia/OpenCodeInstruct", "functions, with asserts"),
+}

@@ -64,6 +64,11 @@ def _identifier(value: str) -> str:
     return value
 
 
+def _entry_point(value: str) -> str:
+    _identifier(value.removeprefix("Solution()."))
+    return value
+
+
 def _number_as_text(value: object) -> object:
     return str(value) if isinstance(value, int) and not isinstance(value, bool) else value
 
@@ -78,6 +83,7 @@ Text = Annotated[str, AfterValidator(_text)]
 Code = Annotated[str, AfterValidator(_filled)]  # also for prompts; `escape_invalid_characters` handles NUL etc.
 Label = Annotated[str, AfterValidator(_label)]
 Identifier = Annotated[str, AfterValidator(_identifier)]
+EntryPoint = Annotated[str, AfterValidator(_entry_point)]
 TaskId = Annotated[Label, BeforeValidator(lambda value: _number_as_text(whole_number(value)))]  # often a number
 Printed = Annotated[str, BeforeValidator(_number_as_text)]  # no float, because 2.50 can't be told from 2.5
 

@@ -148,6 +148,7 @@ class Item:
         is_text: whether all values are text, as in a CSV file, even those that stand for numbers.
         has_decimal_commas: whether it is a row of a CSV file of the kind that has ``2,5`` for 2.5.
         columns: all columns of a spreadsheet, also those that are empty in this row.
+        size: about how many bytes of the file it takes; 0 in formats that are read as a whole.
     """
 
     number: int
@@ -157,6 +158,7 @@ class Item:
     is_text: bool = False
     has_decimal_commas: bool = False
     columns: Sequence[str] = ()
+    size: int = 0
 
     @property
     def place(self) -> str:
@@ -235,7 +237,11 @@ def read_items(stream: ByteStream, source: Source, skip: Callable[[bytes], bool]
     head = list(_up_to_content(lines))
     first = head[-1][1] if head else b""
     if first.startswith(tables.MAGIC):
-        yield from tables.read_table(first + _read(stream.read, -1, source, None), source)
+        if isinstance(stream, io.BufferedReader) and stream.seekable():
+            stream.seek(0)
+            yield from tables.read_table(stream, source)
+        else:
+            yield from tables.read_table(io.BytesIO(first + _read(stream.read, -1, source, None)), source)
         return
     if first.startswith(spreadsheets.ZIP_MAGIC):
         yield from spreadsheets.read_workbook(first + _read(stream.read, -1, source, None), source)
@@ -251,7 +257,7 @@ def read_items(stream: ByteStream, source: Source, skip: Callable[[bytes], bool]
     for number, raw in itertools.chain(head, lines):
         if not _NO_DATA.match(raw) and (skip is None or raw is first or not skip(raw)):
             value, odd = _parse(_decode(raw, source, number), source, number)
-            yield (Record if isinstance(value, dict) else Item)(number, value, odd_numbers=odd)
+            yield (Record if isinstance(value, dict) else Item)(number, value, odd_numbers=odd, size=len(raw))
 
 
 _NO_DATA = re.compile(rb"\s*(?:\Z|#|//|```)")  # a blank line, a comment, or the fence of a chat

@@ -87,7 +87,7 @@ class Findings:
         """Look at a record, and at the problem that was made of it."""
         data = record.data
         self._remarked.update(key for key in self._form.remarks if data.get(key))
-        for key in data.keys() - self._known - self._form.renamed(data).keys():
+        for key in data.keys() - self._known - self._form.renamed(data).keys() - self._form.read_keys(data):
             self._ignored.add(key)
             if data[key] not in (None, "", [], {}) and (finding := self._unread(key, record, problem)) is not None:
                 self._ids[finding].add(problem.id)

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.cache import cached_directory
-from halo_forge.errors import ProblemFileError, UserError
+from halo_forge.errors import ProblemFileError, UserError, quote
 from halo_forge.hub_errors import hub_errors
 from halo_forge.problems.base import Format
 from halo_forge.problems.files import Record, Source, open_file, read_records, stem
@@ -31,6 +31,7 @@ _NAME = re.compile(
 )
 _ENTRY = "files.json"
 _TIMEOUT_S = 20
+_NO_DATA = frozenset({"dataset_infos", "dataset_info", "dataset_dict", "state"})  # what the library datasets writes
 _SPLITS = {"test": "test", "eval": "test", "validation": "validation", "valid": "validation", "dev": "validation"}
 
 
@@ -55,11 +56,12 @@ class HubSet:
     size_mb: float | None = None
 
     def records(self, columns: frozenset[str] = frozenset()) -> Iterator[Record]:
-        """Fetch the files that are not cached, and read their records, which are numbered throughout."""
-        with hub_errors(f"data set '{self.repository}'", ProblemFileError, "try again with a network, or give a file"):
-            paths = self._fetch()
+        """Read the records, which are numbered throughout. A file that is not cached is fetched when it is reached."""
         before = 0
-        for path, file in zip(paths, self.files, strict=True):
+        for file in self.files:
+            advice = "try again with a network, or give a file"
+            with hub_errors(f"data set '{self.repository}'", ProblemFileError, advice):
+                path = self._fetch(file)
             source = Source(f"{self.repository}/{file}", ProblemFileError, columns)
             last = 0
             with open_file(path, source) as stream:
@@ -69,21 +71,60 @@ class HubSet:
                     yield record
             before += last
 
-    def _fetch(self) -> list[str]:
-        """The paths of the files in the hub's cache."""
+    def _fetch(self, file: str) -> str:
+        """The path of a file in the hub's cache."""
         from huggingface_hub import HfApi, hf_hub_download
         from huggingface_hub.errors import LocalEntryNotFoundError
 
-        def fetch(*, cached: bool) -> list[str]:
-            of_commit = partial(hf_hub_download, repo_type="dataset", revision=self.revision, local_files_only=cached)
-            return [of_commit(self.repository, file) for file in self.files]
-
+        download = partial(hf_hub_download, self.repository, file, repo_type="dataset", revision=self.revision)
         try:
-            return fetch(cached=True)
+            return str(download(local_files_only=True))
         except LocalEntryNotFoundError:
             # Without a network this fails at once, while a download is tried again for half a minute.
             HfApi().dataset_info(self.repository, revision=self.revision, timeout=_TIMEOUT_S)
-            return fetch(cached=False)
+            return str(download())
+
+
+@dataclass(frozen=True, slots=True)
+class DataSet:
+    """A data set for training that has a name. It stays at the commit that is fetched first.
+
+    Attributes:
+        content: for ``data list``.
+        configs: those that are read unless another one is named; by default, the data set's own default.
+        split: the one that is read unless another one is named.
+        files: a pattern for the files of ``{split}``, where the card does not list them.
+        questions: the data set whose rows have the statements, by ``pid``.
+    """
+
+    repository: str
+    content: str
+    configs: tuple[str, ...] = ()
+    split: str = "train"
+    files: str | None = None
+    questions: str | None = None
+
+    def find(self, suffix: str = "") -> HubSet:
+        """The files for a name that is followed by `suffix`, which is ``[@REVISION][:CONFIG][:SPLIT]``."""
+        found = _NAME.fullmatch(self.repository + suffix)
+        if found is None:
+            raise ProblemFileError(
+                f"{quote(suffix)} can't follow the name of a set; write NAME[@COMMIT][:CONFIG][:SPLIT]"
+            )
+        return _pinned(self.repository, found["revision"], found["parts"].split(":")[1:], self)
+
+    def with_questions(self, records: Iterator[Record]) -> Iterator[Record]:
+        """The records, joined to their statements if those are in another data set."""
+        if self.questions is None:
+            yield from records
+            return
+        keys = ("question_content", "time_limit", "memory_limit")
+        rows = (record.data for record in DataSet(self.questions, self.content).find().records())
+        known = {row.get("pid"): {key: row[key] for key in keys if key in row} for row in rows}
+        for record in records:
+            if (question := known.get(record.data.get("pid"), {})).get("question_content"):
+                record.data |= question
+                yield record
 
 
 def find(name: str) -> HubSet | None:
@@ -92,12 +133,17 @@ def find(name: str) -> HubSet | None:
     # ``data/problems.jsonl`` and ``data/problems`` have the form of a data set too
     if found is None or os.path.isdir(os.path.dirname(name)) or stem(name) != os.path.basename(name):
         return None
-    repository, revision, parts = found["repository"], found["revision"], found["parts"].split(":")[1:]
+    return _pinned(found["repository"], found["revision"], found["parts"].split(":")[1:], None)
+
+
+def _pinned(repository: str, revision: str | None, parts: list[str], named: DataSet | None) -> HubSet:
+    """The files that the hub had when this was first asked."""
 
     def ask(directory: Path) -> None:
-        (directory / _ENTRY).write_text(json.dumps(_ask(repository, revision, parts)), encoding="utf-8")
+        (directory / _ENTRY).write_text(json.dumps(_ask(repository, revision, parts, named)), encoding="utf-8")
 
-    directory = cached_directory("datasets", (repository, revision, parts), ask, _not_writable)
+    defaults = () if named is None else (named.configs, named.split)
+    directory = cached_directory("datasets", (repository, revision, parts, *defaults), ask, _not_writable)
     entry = json.loads((directory / _ENTRY).read_text(encoding="utf-8"))
     return HubSet(repository, entry["revision"], tuple(entry["files"]))
 
@@ -106,7 +152,7 @@ def _not_writable(directory: Path, fault: OSError) -> UserError:
     return ProblemFileError(f"{directory}: {fault.strerror}; make room there, or set XDG_CACHE_HOME")
 
 
-def _ask(repository: str, revision: str | None, parts: Sequence[str]) -> JSONObject:
+def _ask(repository: str, revision: str | None, parts: Sequence[str], named: DataSet | None) -> JSONObject:
     """The commit that the hub has now, and the files of the wanted configuration and split."""
     from huggingface_hub import HfApi
 
@@ -114,15 +160,23 @@ def _ask(repository: str, revision: str | None, parts: Sequence[str]) -> JSONObj
         with hub_errors(f"data set '{repository}'", ProblemFileError, "check the name"):
             info = HfApi().dataset_info(repository, revision=revision, timeout=_TIMEOUT_S)
     except ProblemFileError as fault:
-        raise ProblemFileError(f"no such file, and {fault}") from fault
+        raise ProblemFileError(f"no such file, and {fault}" if named is None else str(fault)) from fault
     files = [file.rfilename for file in info.siblings or ()]
     card = info.card_data.to_dict() if info.card_data is not None else {}
-    return {"revision": info.sha, "files": _choose(repository, _configurations(card.get("configs"), files), parts)}
+    configs = card.get("configs")
+    if named is not None and named.files is not None:
+        configs = [{"data_files": [{"split": one, "path": named.files.format(split=one)} for one in ("train", "test")]}]
+    configurations = _configurations(configs, files)
+    usual = "test" if named is None else named.split
+    names_config = named is None or not named.configs or (bool(parts) and parts[0] in configurations)
+    choices = [parts] if named is None or names_config else [[config, *parts] for config in named.configs]
+    chosen = [file for choice in choices for file in _choose(repository, configurations, choice, usual)]
+    return {"revision": info.sha, "files": chosen}
 
 
 def _configurations(configs: Any, files: Sequence[str]) -> dict[str, dict[str, list[str]]]:
     """The data files by configuration and split: as the data set's card lists them, or else by their names."""
-    data = [file for file in files if stem(file) != os.path.basename(file)]
+    data = [file for file in files if stem(file) != os.path.basename(file) and stem(file) not in _NO_DATA]
     found = {}
     for config in configs or [{}]:
         listed = config.get("data_files")
@@ -151,12 +205,14 @@ def _matching(patterns: str | list[str], files: Sequence[str]) -> list[str]:
     return [file for file in files if any(fnmatchcase(file, pattern) for pattern in wanted)]
 
 
-def _choose(repository: str, configurations: dict[str, dict[str, list[str]]], parts: Sequence[str]) -> list[str]:
-    """The files that ``CONFIG``, ``SPLIT`` or ``CONFIG:SPLIT`` name. By default, the split is ``test``."""
+def _choose(
+    repository: str, configurations: dict[str, dict[str, list[str]]], parts: Sequence[str], usual_split: str
+) -> list[str]:
+    """The files that ``CONFIG``, ``SPLIT`` or ``CONFIG:SPLIT`` name."""
     rest = list(parts)
     config = rest.pop(0) if rest and rest[0] in configurations else _only("default", configurations, repository)
     splits = configurations[config]
-    split = rest.pop(0) if rest else _only("test", splits, ":".join([repository, *parts]))
+    split = rest.pop(0) if rest else _only(usual_split, splits, ":".join([repository, *parts]))
     if rest or split not in splits:
         known = [f"{name}:{split}" for name, splits in configurations.items() for split in splits]
         raise ProblemFileError(f"data set '{repository}' has no '{':'.join(parts)}'; there are: {', '.join(known)}")

@@ -29,7 +29,7 @@ from halo_forge.problems.checker_keys import CheckerKey, read_checker
 from halo_forge.problems.fields import (
     Characters,
     Code,
-    Identifier,
+    EntryPoint,
     Label,
     Printed,
     StrictRecord,
@@ -61,6 +61,7 @@ MAX_MEMORY_MB = 1024 * 1024
 DEFAULT_TOLERANCE = 1e-6
 MAX_TEMPERATURE = 10.0
 ID_KEYS = ("task_id", "problem_id", "question_id")  # what other tools call the id
+_QUESTION_KEYS = ("question", "problem", "problem_statement", "instruction")
 TEST_KEYS = ("tests", "cases", "expected_output", "command")  # a problem has at most one of these
 
 Choice = TypeVar("Choice", bound=StrEnum)
@@ -95,7 +96,7 @@ class ProblemRecord(StrictRecord):
     interactor: CheckerKey | None = None
     tests: Code | None = None
     framework: Label | None = None
-    entry_point: Identifier | None = None
+    entry_point: EntryPoint | None = None
     preamble: Code | None = None
     in_process: bool | None = None
     command: Text | None = None
@@ -204,6 +205,21 @@ _REQUIRED_KEYS = {
 }
 
 
+def with_defaults(keys: JSONObject, defaults: JSONObject, beside: JSONObject | None = None) -> JSONObject:
+    """`keys`, with those `defaults` that they lack and that apply to them and to the keys `beside` them."""
+    if not defaults:
+        return keys
+    every = defaults | (beside or {}) | keys
+    is_python = NAMES.get(str(every.get("language", "py" if "tests" in every else "")).lower()) is Language.PYTHON
+    unfit = {key for key, needed in _REQUIRED_KEYS.items() if every.keys().isdisjoint(needed)}
+    unfit |= set() if is_python else {"framework", "preamble"}
+    if "checker" in every or "interactor" in every:
+        unfit |= {"comparison", "case_sensitive"}
+    if "comparison" in keys or "comparison" in unfit:
+        unfit.add("tolerance")
+    return {key: value for key, value in defaults.items() if key not in unfit} | keys
+
+
 def _is_plain_name(name: str) -> bool:
     return name.isprintable() and name not in ("", ".", "..") and PurePosixPath(name).name == name
 
@@ -245,6 +261,8 @@ def _renamed(data: JSONObject) -> dict[str, str]:
     names = {}
     if data.get("id") is None and (key := next((key for key in ID_KEYS if data.get(key) is not None), None)):
         names[key] = "id"
+    if data.get("prompt") is None and (key := next((key for key in _QUESTION_KEYS if key in data), None)):
+        names[key] = "prompt"
     if data.get("stdin") is None and data.get("expected_output") is not None and "input" in data:
         names["input"] = "stdin"
     return names

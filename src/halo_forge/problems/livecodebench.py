@@ -23,22 +23,19 @@ never executed: its opcodes are read, and must be those of a single string.
 
 from __future__ import annotations
 
-import base64
 import json
-import pickletools
-import zlib
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
 from halo_forge.problems.base import Format
+from halo_forge.problems.datasets.unpack import unpickled
 from halo_forge.problems.fields import Characters, Code, Identifier, Label, StrictRecord, TaskId, checked
 from halo_forge.problems.files import Record, Source
 from halo_forge.problems.suites import build_suite
 from halo_forge.types import Case, Language, Limits, Match, OutputComparison, Problem
 
 LIMITS = Limits(cpu_s=6.0, memory_mb=1024)
-MAX_UNPACKED_BYTES = 512 * 1024 * 1024
 IGNORED = frozenset({"question_title", "platform", "contest_id", "contest_date"})
 _MODULES = (
     "string", "re", "datetime", "collections", "heapq", "bisect", "copy", "math", "random", "statistics", "itertools",
@@ -49,7 +46,6 @@ _PREAMBLE = (
     + f"import {', '.join(_MODULES)}\n"
     + "sys.setrecursionlimit(50000)\nsys.set_int_max_str_digits(50000)\n"
 )
-_STRING_OPCODES = frozenset({"PROTO", "FRAME", "MEMOIZE", "BINPUT", "LONG_BINPUT", "PUT", "STOP"})
 _PROGRAM = "Read the input from standard input and write the answer to standard output."
 _FUNCTION = "Use this starter code:"
 
@@ -159,27 +155,10 @@ def _value(key: str, record: Record, source: Source) -> Any:
     except ValueError:
         pass
     try:
-        return json.loads(_unpacked(value))
-    except (ValueError, RecursionError, zlib.error):
+        return json.loads(unpickled(value))
+    except (ValueError, RecursionError):
         message = f"{key!r} is neither JSON nor a zipped pickle of JSON in base64; fetch the file again"
         raise source.bad(message, record) from None
-
-
-def _unpacked(packed: str) -> str:
-    """The string in a pickle that is compressed with zlib and encoded in base64."""
-    zipped = base64.b64decode(packed, validate=True)
-    pickled = zlib.decompressobj().decompress(zipped, MAX_UNPACKED_BYTES + 1)
-    if len(pickled) > MAX_UNPACKED_BYTES:
-        raise ValueError("too large")
-    strings: list[str] = []
-    for opcode, argument, _ in pickletools.genops(pickled):
-        if isinstance(argument, str) and opcode.name in ("UNICODE", "BINUNICODE", "SHORT_BINUNICODE", "BINUNICODE8"):
-            strings.append(argument)
-        elif opcode.name not in _STRING_OPCODES:
-            raise ValueError(f"{opcode.name} in it")
-    if len(strings) != 1:
-        raise ValueError(f"{len(strings)} strings in it")
-    return strings[0]
 
 
 FORMAT = Format(

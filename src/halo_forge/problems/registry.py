@@ -1,8 +1,8 @@
 """Finds a problem set by its name, and detects the format of a file.
 
-`BUILT_IN` lists the built-in sets, and `FORMATS` the built-in formats. Built-in names, including ``composed:N``, take
-precedence over those of plug-ins, then come the benchmarks and data sets of the Hugging Face hub, and files come last.
-The first object of a file determines its format.
+`BUILT_IN` lists the built-in sets, and `halo_forge.problems.rows` the formats. Built-in names, including
+``composed:N``, take precedence over those of plug-ins, then come the benchmarks by name, files, and the data sets of
+the Hugging Face hub. The first object of a file determines its format.
 
 Plug-ins register entry points in two groups:
 
@@ -24,10 +24,11 @@ from importlib import metadata, resources
 
 from halo_forge import __version__
 from halo_forge.errors import ProblemFileError, UserError, quote
-from halo_forge.problems import bigcodebench, composed, evalplus, hub, humaneval, jsonl, livecodebench, mbpp, multipl_e
+from halo_forge.problems import composed, hub, humaneval, jsonl, rows
 from halo_forge.problems.base import Format, ProblemSet, build_set
-from halo_forge.problems.benchmarks import BENCHMARKS
+from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.files import Record, Source, open_file, read_records, stem
+from halo_forge.problems.rows import FORMATS
 from halo_forge.problems.selection import ALL, Selection
 from halo_forge.types import JSONObject, Problem
 
@@ -102,19 +103,6 @@ BUILT_IN: dict[str, Callable[[], ProblemSet]] = {
     composed.NAME: composed.load,
 }
 
-# Tried in this order, after the formats of plug-ins. A file that none recognises is read as halo-forge's own format, so
-# that the error message says what is missing.
-FORMATS: dict[str, Format] = {
-    "evalplus": evalplus.FORMAT,
-    "evalplus-hub": evalplus.HUB_FORMAT,
-    "mbpp": mbpp.FORMAT,
-    "multipl-e": multipl_e.FORMAT,
-    "livecodebench": livecodebench.FORMAT,
-    "bigcodebench": bigcodebench.FORMAT,
-    "humaneval": humaneval.FORMAT,
-    "halo-forge": jsonl.FORMAT,
-}
-
 
 def names() -> list[str]:
     """The names of all built-in sets, followed by those of plug-ins."""
@@ -139,23 +127,26 @@ def _load_from_hub(name: str, selection: Selection) -> ProblemSet | None:
     if family and name not in BENCHMARKS:
         raise ProblemFileError(f"there is no benchmark {quote(name)}; there are: {', '.join(family)}")
     found = BENCHMARKS.get(name)
+    short = re.split("[@:]", name)[0]
+    data_set = DATA_SETS.get(short)
     if found is None and not os.path.exists(name):
-        found = hub.find(name)
+        found = hub.find(name) if data_set is None else data_set.find(name.removeprefix(short))
     if found is None:
         return None
     source = Source(name, ProblemFileError, _columns())
     records = found.records(source.columns)
+    records = records if data_set is None else data_set.with_questions(records)
     problems = _build(name.replace("+", "-plus"), found.repository, records, source, selection, found.form)
     notes = problems.notes
     if name not in BENCHMARKS:
         stays = f"{found.repository} stays at the commit {found.revision[:12]} that was fetched first"
-        notes += (f"{stays}; for another one: {found.repository}@COMMIT",)
+        notes += (f"{stays}; for another one: {short}@COMMIT",)
     return replace(problems, revision=found.revision, notes=notes)
 
 
 def _columns() -> frozenset[str]:
     """The keys of all formats."""
-    keys = {*jsonl.ID_KEYS, *jsonl.OTHER_NAMES, "input"}.union(*(form.keys for form in FORMATS.values()))
+    keys = set(rows.COLUMNS).union(*(form.keys for form in FORMATS.values()))
     for entry in metadata.entry_points(group=_PLUGIN_FORMATS):
         with suppress(Exception):  # `_plugin_format` reports it
             keys.update(entry.load().keys)
@@ -180,14 +171,8 @@ def _build(
     """The problem set of some records, whose format is that of the first one if it is not given."""
     first = list(itertools.islice(records, 1))
     if first and file_format is None:
-        file_format = _plugin_format(first[0].data, source) or _known_format(first[0].data)
+        file_format = _plugin_format(first[0].data, source) or rows.known_format(first[0].data)
     safe_name = re.sub(r"[^\w.-]+", "-", name)[:80].strip("-.")  # only characters that are safe in file names
     return build_set(
         safe_name or "problems", origin, itertools.chain(first, records), file_format or jsonl.FORMAT, source, selection
     )
-
-
-def _known_format(first: JSONObject) -> Format:
-    """The built-in format that recognises a file by its first object."""
-    formats = (known for known in FORMATS.values() if known.required <= first.keys() and known.recognises(first))
-    return next(formats, jsonl.FORMAT)

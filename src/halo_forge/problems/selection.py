@@ -6,7 +6,7 @@ import calendar
 import hashlib
 import heapq
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Set
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
@@ -25,12 +25,14 @@ class Selection:
         limit: at most this many, the first ones.
         since, until: the first and the last day of the contest dates.
         shuffle: the seed of a random order. It does not depend on the limit, so a higher limit extends the sample.
+        needed: if only the problems with these ids will be used, a large file is not read beyond them.
     """
 
     limit: int | None = None
     since: date | None = None
     until: date | None = None
     shuffle: int | None = None
+    needed: frozenset[str] | None = None
 
     def __post_init__(self) -> None:
         if self.limit is not None and self.limit < 1:
@@ -81,6 +83,12 @@ class Selector:
             heapq.heappush(self._best, key)
             return True
         return heapq.heappushpop(self._best, key) != key
+
+    def is_complete(self, found: Set[str]) -> bool:
+        """Whether no further record is wanted, given the ids that were `found` so far."""
+        needed = self._selection.needed
+        has_all = len(self._best) == self._selection.limit or (needed is not None and found >= needed)
+        return has_all and self._selection.shuffle is None
 
     def ordered(self, admitted: Iterable[int]) -> list[int]:
         """The positions that are chosen in the end, in their order.

@@ -186,6 +186,7 @@ def _records(rows: Iterator[Cells], source: Source, delimiter: str | None) -> It
         if delimiter is not None and any(map(str.strip, cells[len(names) :])):
             what = f"{len(cells)} cells, and the header names {len(names)}; put quotes around texts with a "
             raise source.bad(what + quote(delimiter), record)
+        record.size = sum(map(len, cells))
         for name, cell in zip(names, cells, strict=False):
             _add(record, name, cell, source)
         if record.data:

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, BinaryIO
 
 from halo_forge.errors import first_line, pip_install
 from halo_forge.problems.files import Record, Source
 
 _PARQUET, _ARROW, _ARROW_STREAM = b"PAR1", b"ARROW1", b"\xff\xff\xff\xff"
 MAGIC = (_PARQUET, _ARROW, _ARROW_STREAM)
+_BATCH_BYTES = 4 * 1024 * 1024  # of rows that are converted at a time
 
 
-def read_table(content: bytes, source: Source) -> Iterator[Record]:
+def read_table(file: BinaryIO, source: Source) -> Iterator[Record]:
     """Yield the rows of a Parquet or Arrow file."""
     try:
         import pyarrow
@@ -20,22 +21,33 @@ def read_table(content: bytes, source: Source) -> Iterator[Record]:
     except ImportError:
         what = "a Parquet or Arrow file, and pyarrow is missing; run"
         raise source.bad(f"{what}: {pip_install('halo-forge[parquet]')}") from None
-    buffer = pyarrow.BufferReader(content)
-    number = 0
+    begins, number = file.read(len(_ARROW)), 0
+    file.seek(0)
     try:
-        if content.startswith(_PARQUET):
-            batches = parquet.ParquetFile(buffer).iter_batches()
-        elif content.startswith(_ARROW):
-            file = ipc.open_file(buffer)
-            batches = map(file.get_batch, range(file.num_record_batches))
+        if begins.startswith(_PARQUET):
+            batches = _batches(parquet.ParquetFile(file, buffer_size=_BATCH_BYTES, pre_buffer=False))
+        elif begins.startswith(_ARROW):
+            table = ipc.open_file(file)
+            batches = map(table.get_batch, range(table.num_record_batches))
         else:
-            batches = ipc.open_stream(buffer)
+            batches = ipc.open_stream(file)
         for batch in batches:
-            for row in batch.to_pylist():
-                number += 1
-                yield Record(number, without_null(row), "row")
+            size = batch.nbytes // max(batch.num_rows, 1) + 1
+            step = max(1, _BATCH_BYTES // size)
+            for start in range(0, batch.num_rows, step):
+                for row in batch.slice(start, step).to_pylist():
+                    number += 1
+                    yield Record(number, without_null(row), "row", size=size)
     except (pyarrow.ArrowException, OSError) as fault:
         raise source.bad(f"the table is cut off or damaged ({first_line(fault)}); fetch or save it again") from None
+
+
+def _batches(table: Any) -> Iterator[Any]:
+    """The rows of a Parquet file, a few megabytes at a time."""
+    for number in range(table.num_row_groups):
+        group = table.metadata.row_group(number)
+        rows = max(1, _BATCH_BYTES * group.num_rows // max(group.total_byte_size, _BATCH_BYTES))
+        yield from table.iter_batches(rows, row_groups=[number], use_threads=False)
 
 
 def without_null(value: Any) -> Any:

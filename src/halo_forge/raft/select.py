@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from halo_forge.errors import JudgeError
 from halo_forge.raft.enums import Dropped, Keep
 from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
-from halo_forge.verifiers.extract import extract_code
+from halo_forge.verifiers.extract import as_answered, extract_code
 
 NOTHING = 0.0  # does not compile
 WARNED = 0.3  # compiles with warnings
@@ -58,6 +58,7 @@ _HASH_COMMENT = re.compile(r"(?m)^\s*#(?!include|define|if|endif|else|pragma)[^\
 
 def normalised_program(problem: Problem, sample: Sample) -> str | None:
     """The normalised program of an answer; ``None`` if it contains no code."""
+    problem = as_answered(problem, sample)
     if sample.form is SampleForm.COMPLETION:
         code: str | None = problem.prompt + sample.text
     else:

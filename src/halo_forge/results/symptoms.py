@@ -114,7 +114,7 @@ class Symptoms:
 
 def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Language | None:
     """The language of an answer that failed because it is not in the problem's."""
-    if sample.form is not SampleForm.SOLUTION or verdict.outcome not in _OF_ANOTHER_LANGUAGE:
+    if problem.any_language or sample.form is not SampleForm.SOLUTION or verdict.outcome not in _OF_ANOTHER_LANGUAGE:
         return None
     language = labelled_language(sample.text, problem.language)
     return None if language in (problem.language, problem.language.about.close_to) else language

@@ -43,9 +43,10 @@ class ChosenProblems:
 
 def choose_problems(spec: RunSpec) -> ChosenProblems:
     """The problems that `spec` selects of its set."""
-    problems = load_problems(str(spec.prompts), spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle)
-    if spec.only is not None:
-        problems = problems.only(_ids(str(spec.only)))
+    only = None if spec.only is None else _ids(str(spec.only))
+    problems = load_problems(
+        str(spec.prompts), spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only
+    )
     chosen = ChosenProblems(problems, None, {})
     if spec.shard is not None:
         shard = Shard.parse(spec.shard)

@@ -170,7 +170,7 @@ def _problems(parts: Sequence[_Part], prompts: str | None, listener: Listener) -
     advice = "name the set that was judged with --prompts"
     try:
         ids = [name for part in parts for name in part.ids]
-        problems = load_problems(where, shuffle=shard.get("shuffle")).only(ids)
+        problems = load_problems(where, shuffle=shard.get("shuffle"), only=ids)
     except ProblemFileError as error:
         raise ResultFileError(f"the problems of these results cannot be read ({error}); {advice}") from error
     if problems.hash != shard["hash"]:

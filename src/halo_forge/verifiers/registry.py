@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import difflib
 import functools
+import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from importlib import import_module
@@ -22,6 +23,7 @@ from halo_forge.verifiers import custom
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.compiled import CompiledVerifier
 from halo_forge.verifiers.custom import CustomVerifier
+from halo_forge.verifiers.extract import as_answered
 from halo_forge.verifiers.python import PythonVerifier
 from halo_forge.verifiers.toolchain import CompiledLanguage, installed_tools
 
@@ -35,6 +37,8 @@ class AutoVerifier:
         """Combine verifiers; `custom` judges the problems that bring a command."""
         self._custom = custom
         self.by_language = by_language
+        self._prepared: set[Language] = set()
+        self._preparing = threading.Lock()
 
     @property
     def languages(self) -> frozenset[Language]:
@@ -46,11 +50,23 @@ class AutoVerifier:
         needed = {language: verifier for language, verifier in self.by_language.items() if language in languages}
         for name, verifier in {verifier.name: verifier for verifier in needed.values()}.items():
             versions |= verifier.prepare(frozenset(language for language, v in needed.items() if v.name == name))
+        self._prepared |= languages
         return versions
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        if (answered := as_answered(problem, sample)) is not problem:
+            self._prepare_for_answer(answered.language)
+            problem = answered
         verifier = self.by_language[problem.language] if problem.custom is None else self._custom
         return verifier.verify(problem, sample)
+
+    def _prepare_for_answer(self, language: Language) -> None:
+        with self._preparing:
+            try:
+                if language not in self._prepared:
+                    self.prepare(frozenset({language}))
+            except ToolchainError as error:
+                raise JudgeError(f"the answer is in {language.about.title}: {error}") from error
 
 
 class PluginVerifier:

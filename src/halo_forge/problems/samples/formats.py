@@ -144,7 +144,8 @@ def _generations(items: Iterable[Item], source: Source, problem_set: ProblemSet)
     chosen = [problem.id for problem in problem_set.problems]
     problems = problem_set.order or chosen
     are_the_first = len(lists) == len(chosen) and set(problems[: len(lists)]) == set(chosen)
-    if len(lists) != len(problems) and not are_the_first:
+    are_all = len(lists) == len(problems) or (len(lists) > len(problems) and not problem_set.is_read_whole)
+    if not are_all and not are_the_first:
         message = f"programs for {len(lists)} problems, and {problem_set.name} has {len(problems)}"
         raise source.bad(f"{message}; score it with the problems it answers, all of them and in their order")
     for item, problem in zip(lists, problems, strict=False):
@@ -243,8 +244,10 @@ class ProblemIds:
         self._spellings = Spellings(ids, problem_set.earlier_ids)
 
     def find(self, answer: Answer) -> str:
-        """The id of the problem that an answer names."""
+        """The id of the problem that an answer names, or that name if the problem may be one that was not read."""
         matches = self._spellings.matches(answer.problem)
+        if not matches and not self._set.is_read_whole:
+            return answer.problem
         if len(matches) > 1:
             listed = " or ".join(map(quote, matches[:2]))
             raise answer.error(f"{quote(answer.problem)} may be {listed} of {self._set.name}; write the whole id")

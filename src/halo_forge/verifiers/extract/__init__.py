@@ -24,7 +24,7 @@ from __future__ import annotations
 
 import hashlib
 import threading
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from halo_forge.languages import Language
 from halo_forge.types import Outcome, Problem, Sample, SampleForm
@@ -49,6 +49,16 @@ def labelled_language(text: str, expected: Language | None = None) -> Language |
     if expected in named:
         return expected
     return next((label for label in reversed(named) if label is not Language.BASH), named[0] if named else None)
+
+
+def as_answered(problem: Problem, sample: Sample) -> Problem:
+    """The problem in the language of the answer, if it leaves the language open."""
+    if not problem.any_language or sample.form is not SampleForm.SOLUTION:
+        return problem
+    language = labelled_language(sample.text, problem.language)
+    if language is None or language in (problem.language, Language.BASH):  # a shell block shows how to run a program
+        return problem
+    return replace(problem, language=language, preamble=None, any_language=False)
 
 
 def extract_code(text: str, language: str, entry_point: str | None = None) -> str | None:
@@ -116,11 +126,12 @@ def program_digest(problem: Problem, sample: Sample) -> str | None:
 
     It has 32 hexadecimal digits. Samples with the same digest answer the same problem with exactly the same program, in
     the same form, so the program is joined with the problem in the same way. If the problem brings its own command, the
-    digest covers the whole answer, because the command can read it.
+    digest covers the whole answer, because the command can read it. So it does if the answer chooses its language.
     """
-    program = extract_program(problem, sample)
+    answered = as_answered(problem, sample)
+    program = extract_program(answered, sample)
     if isinstance(program, Refusal):
         return None
-    answer = "" if problem.custom is None else sample.text
+    answer = "" if problem.custom is None and answered is problem else sample.text
     text = f"{sample.form} {len(problem.id)} {len(program)} {problem.id}{program}{answer}"
     return hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()[:32]

@@ -1,0 +1,196 @@
+"""Makes a problem of a published row: its parts become keys of halo-forge's own format, which checks them.
+
+Users can't correct a published set, so tests that can't be read do not end the reading. They become the problem's
+`Problem.fault`.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import Any
+
+from halo_forge.languages import NAMES
+from halo_forge.problems import jsonl
+from halo_forge.problems.datasets import judging, parts
+from halo_forge.problems.datasets.encodings import Tests, read_tests, seems_tests
+from halo_forge.problems.datasets.shapes import USUAL, Shape, at, first
+from halo_forge.problems.datasets.unpack import Unreadable
+from halo_forge.problems.files import Record, Source
+from halo_forge.problems.findings import is_like_tests
+from halo_forge.problems.ids import positional_id
+from halo_forge.types import JSONObject, Language, Problem
+
+_NOT_FOR_JUDGING = frozenset(
+    {
+        "id",
+        "prompt",
+        "category",
+        "concept",
+        "difficulty",
+        "solution",
+        "prompt_is_code",
+        "stop",
+        "temperature",
+        "top_p",
+        "max_tokens",
+        "system_prompt",
+    }
+)
+JUDGING_KEYS = jsonl.FORMAT.keys - _NOT_FOR_JUDGING  # other columns of a data set may use those names differently
+_SETTINGS = JUDGING_KEYS - {*jsonl.TEST_KEYS, "stdin", "time_limit", "memory_limit"}
+_AT_THE_TOP = ("inputs", "assert_case", "functional", "pytest")  # the row itself is the object that holds the tests
+
+
+def tests_of(row: JSONObject, shape: Shape) -> dict[str, Any]:
+    """The values of a row that seem to be its tests, by path."""
+    if shape is USUAL and any(key in row for key in _AT_THE_TOP) and seems_tests(row):
+        keys = (*_AT_THE_TOP, "outputs")
+        if "inputs" not in row or "outputs" in row:
+            return {"": {key: row[key] for key in (*keys, "fn_name", "remote") if key in row}}
+    found = {path: value for path in shape.tests if seems_tests(value := at(row, path))}
+    if found:
+        return found if shape.joins_tests else dict([next(iter(found.items()))])
+    if shape is not USUAL:
+        return {}
+    # Keys such as ``public_tests`` and ``hidden_tests``. A plain text there may be something else: a caveat.
+    others = {key: value for key, value in row.items() if is_like_tests(key) or key == "examples"}
+    return {
+        key: value for key, value in others.items() if _is_table(value) and (key != "examples" or seems_tests(value))
+    }
+
+
+def _is_table(value: Any) -> bool:
+    """Whether a value under a key for tests has their structure, whether it can be read or not."""
+    if isinstance(value, str):
+        return re.match(r"\s*(\[\s*)?[\[{]\s*[\"']", value) is not None and (seems_tests(value) or "input" not in value)
+    if isinstance(value, list):
+        return seems_tests(value) or any(isinstance(item, dict | list) and item for item in value[:1])
+    return isinstance(value, dict) and any(value.values())
+
+
+def id_of(record: Record, shape: Shape) -> str:
+    """The id of a row."""
+    found = first(record.data, shape.id)
+    return " ".join(str(found).split()) if isinstance(found, str | int) else positional_id(record)
+
+
+def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObject | None = None) -> Problem:
+    """The problem of a row. `defaults` are keys of halo-forge's own format, for which the row has the last word."""
+    row = record.data
+    keys = {"id": id_of(record, shape), **parts.whole_prompt(row, shape)}
+    statement = keys.get("prompt") or parts.statement(row, shape)
+    if statement is None:
+        raise source.bad(f"no question; add one under {shape.statement[0]!r}", record)
+    if isinstance(difficulty := first(row, shape.difficulty), str | int) and str(difficulty).isprintable():
+        keys["difficulty"] = keys["category"] = str(difficulty)
+    keys |= {key: row[key] for key in ("category", "concept") if isinstance(row.get(key), str) and row[key].strip()}
+    given = {key: value for key, value in _object(row.get("extra_info")).items() if key in JUDGING_KEYS}
+    given |= {key: value for key in _SETTINGS if (value := at(row, key)) is not None} | parts.limits(row, shape)
+    try:
+        tests = _tests(row, shape)
+        given |= {key: value for key, value in tests.keys.items() if key in JUDGING_KEYS}
+        judged_by = _judged_by(row, shape, tests, given, statement, defaults or {})
+        keys["prompt"] = _asked(statement, row, shape, tests, judged_by, is_whole="prompt" in keys)
+        keys["solution"] = parts.reference(row, shape)
+        problem = jsonl.to_problem(Record(record.number, keys | judged_by, record.unit), source)
+    except (Unreadable, source.error) as error:
+        fault = f"{source.at(record)}: the tests {error}" if isinstance(error, Unreadable) else str(error)
+        return Problem(keys["id"], statement, Language.PYTHON, keys.get("category"), fault=fault)
+    is_open = bool(tests.pairs and problem.cases) and "language" not in given | (defaults or {})
+    one_a_line = problem.tests is not None and _has_bare_asserts(problem.tests, tests)
+    return replace(problem, any_language=is_open, submissions=parts.submissions(row, shape), limit_per_test=one_a_line)
+
+
+def _object(value: Any) -> JSONObject:
+    return value if isinstance(value, dict) else {}
+
+
+def _tests(row: JSONObject, shape: Shape) -> Tests:
+    reasons = [reason for path, reason in shape.not_judged.items() if at(row, path)]
+    if row.get("input_mode", "stdio") != "stdio":
+        reasons.append("it reads and writes files, and not standard input and output")
+    if reasons:
+        raise Unreadable(f"can't be run: {reasons[0]}")
+    tests, *others = [*map(read_tests, tests_of(row, shape).values())] or [Tests()]
+    for other in others:
+        if other.keys.keys() & set(jsonl.TEST_KEYS) or bool(other.pairs) != bool(tests.pairs):
+            raise Unreadable("are under several keys, and of different kinds")
+        tests = replace(tests, pairs=tests.pairs + other.pairs, statements=tests.statements + other.statements)
+    if not tests:
+        raise Unreadable("are missing")
+    function = tests.function or first(row, shape.function)
+    if function is None and tests.pairs and (tests.are_calls or "entry_point" in row):
+        defined = re.findall(r"^[ \t]*def (?!__)(\w+)", _starter(row, shape), re.MULTILINE)
+        function = row.get("entry_point") or (defined[0] if len(defined) == 1 else None)
+        if function is None:
+            raise Unreadable("call a function, and the row does not name it in 'fn_name'")
+    return replace(tests, function=None if function is None else str(function).removeprefix("Solution()."))
+
+
+def _starter(row: JSONObject, shape: Shape) -> str:
+    found = first(row, shape.starter)
+    return found if isinstance(found, str) else ""
+
+
+def _judged_by(
+    row: JSONObject, shape: Shape, tests: Tests, given: JSONObject, question: str, defaults: JSONObject
+) -> JSONObject:
+    """The keys that say how an answer is judged. Those that were `given` have the last word."""
+    starter, keys = _starter(row, shape), dict(given)
+    if isinstance(preamble := first(row, shape.preamble), str):
+        keys["preamble"] = preamble
+    if shape.checker is not None:
+        keys.pop("checker", None)
+    language = NAMES.get(str((defaults | keys).get("language", "python")).strip().lower())
+    if tests.pairs and tests.function is None:
+        found = judging.of_program(tests.pairs, question, by_tokens=shape.by_tokens)
+        found |= {"preamble": judging.PROGRAM_PREAMBLE} if language is Language.PYTHON else {}
+        if shape.checker is not None and (checker := at(row, shape.checker[0])) is not None:
+            keys["checker"] = {"source": checker, "convention": shape.checker[1]}
+        if "checker" in keys or "interactor" in keys:
+            del found["comparison"], found["case_sensitive"]
+    elif tests.pairs:
+        is_leetcode = "class Solution" in starter or "leetcode" in str(first(row, shape.origin)).lower()
+        in_question = question if f"def {tests.function}(" in question else ""
+        found = judging.of_calls(tests.pairs, str(tests.function), starter or in_question, is_leetcode=is_leetcode)
+        keys = {key: value for key, value in keys.items() if key != "entry_point"}
+        found["preamble"] += keys.pop("preamble", "")
+    elif language is not Language.PYTHON:
+        found = {"tests": "\n".join(tests.statements)} if tests.statements else {}
+    elif tests.statements:
+        found = judging.of_statements(tests.statements)
+    elif "tests" in keys:
+        found = judging.of_file(str(keys.pop("tests")), str(keys.pop("entry_point", "")) or None)
+        found |= {} if shape.framework is None else {"framework": shape.framework}
+    else:
+        return jsonl.with_defaults(keys, defaults)  # halo-forge's own keys, with their own default language
+    is_call = bool(tests.pairs and tests.function)
+    if is_call and "language" in keys and language is not Language.PYTHON:
+        raise Unreadable(f"call a function in {keys['language']}, and only Python's can be called")
+    usable = {key: value for key, value in defaults.items() if not (is_call and key == "language")}
+    return {"language": "python"} | found | jsonl.with_defaults(keys, usable, beside=found)
+
+
+def _has_bare_asserts(suite: str, tests: Tests) -> bool:
+    """Whether each test is one line of the suite, so that each can have the whole time limit."""
+    if tests.pairs or suite.startswith("candidate = "):
+        return True
+    return bool(tests.statements) and all(re.fullmatch(r"assert .*", line) for line in tests.statements)
+
+
+def _asked(statement: str, row: JSONObject, shape: Shape, tests: Tests, keys: JSONObject, *, is_whole: bool) -> str:
+    """The prompt: the statement, with what an answer has to know and can't see in it."""
+    language = NAMES.get(str(keys.get("language")).strip().lower())
+    if language is None or (is_whole and (language.about.title.lower() in statement.lower() or not tests.pairs)):
+        return statement
+    title, starter = language.about.title, _starter(row, shape).rstrip()
+    if "cases" in keys:
+        request = f"Write a {title} program that reads from standard input and writes to standard output."
+    elif starter.strip() and starter.strip() not in statement:
+        request = f"Write it in {title}, beginning with this code:\n\n```{language}\n{starter}\n```"
+    elif tests.function is not None and tests.function not in statement:
+        request = f"Write it as a {title} function called `{tests.function}`."
+    else:
+        request = f"Write it in {title}."
+    return f"{statement.rstrip()}\n\n{request}"

@@ -1,0 +1,134 @@
+"""Reads the encodings in which data sets have their tests.
+
+1. ``{inputs: [], outputs: [], fn_name?}``
+2. ``[{input, output, fn_name?}]``
+3. a list of asserts
+4. a file of tests: for pytest, or with ``check(candidate)``
+5. one of the first two with a checker, which `halo_forge.problems.datasets.convert` adds
+
+Each may be JSON text or packed (`halo_forge.problems.datasets.unpack`), and inside an object that names it.
+"""
+
+from __future__ import annotations
+
+import re
+import textwrap
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from halo_forge.errors import json_type
+from halo_forge.problems.datasets.unpack import Unreadable, is_encoded, is_source, unpacked
+from halo_forge.problems.jsonl import TEST_KEYS
+from halo_forge.types import JSONObject
+
+_HOLDERS = ("test_cases", "unit_tests", "tests", "assert_case", "functional", "pytest", "test_code", "test")
+_LISTS = (("inputs", "outputs"), ("input", "output"))
+_INPUT, _OUTPUT = ("input", "stdin", "inputs"), ("output", "expected_output", "outputs", "stdout", "expected")
+_CALL_TYPES = ("functional", "function_call")
+_CODE = re.compile(r"assert|\braise \w|\bdef (test|check)|^\s*(import|from) [\w.]+|\bt\.(Error|Fatal)", re.I | re.M)
+_KEY = re.compile(rf"""["']({"|".join([*_HOLDERS, *TEST_KEYS, *_INPUT])})\\*["']\s*:""")
+_EMPTY = re.compile(r"""\s*\{(\s*["'](fn_name["']: ["']\w*["']|(in|out)puts["']: \[\s*\]),?)*\s*\}\s*""")
+
+
+@dataclass(frozen=True, slots=True)
+class Tests:
+    """The tests of a row, in one form for each kind.
+
+    Attributes:
+        pairs: inputs with their outputs, as the row has them: of a program, or of calls of `function`.
+        are_calls: whether the row says that the pairs are calls, with or without naming the function.
+        statements: each is one test.
+        keys: keys of halo-forge's own format, such as ``tests`` for a file of tests, or ``language``.
+    """
+
+    __test__ = False  # keeps pytest from collecting this class
+
+    pairs: tuple[tuple[Any, Any], ...] = ()
+    function: str | None = None
+    are_calls: bool = False
+    statements: tuple[str, ...] = ()
+    keys: JSONObject = field(default_factory=dict)
+
+    def __bool__(self) -> bool:
+        return bool(self.pairs or self.statements or self.keys.keys() & set(TEST_KEYS))
+
+
+def seems_tests(value: Any) -> bool:
+    """Whether a value seems to hold tests, and not for example the answer to a maths problem. Nothing is unpacked."""
+    if isinstance(value, str):
+        if not is_encoded(value):
+            return _CODE.search(value) is not None
+        return value.startswith("e") or (
+            not _EMPTY.fullmatch(value) and bool(_KEY.search(value) or _CODE.search(value))
+        )
+    if isinstance(value, dict):
+        if not value.keys().isdisjoint(_INPUT) and not value.keys().isdisjoint(_OUTPUT):
+            return any(value.get(key) not in (None, [], "[]") for key in _INPUT)
+        return "expected_output" in value or any(value.get(key) for key in (*_HOLDERS, *TEST_KEYS))
+    return isinstance(value, list) and any(map(seems_tests, value[:20]))
+
+
+def read_tests(value: Any) -> Tests:
+    """The tests that a value holds.
+
+    Raises:
+        Unreadable: it has none of the encodings.
+    """
+    if is_source(value):
+        return Tests(keys={"tests": value})
+    value = unpacked(value)
+    if isinstance(value, dict):
+        return _of_object(value)
+    if not isinstance(value, list | tuple):
+        raise Unreadable(f"are {json_type(value)}")
+    if len(value) == 1 and isinstance(value[0], str) and is_encoded(value[0]):
+        return read_tests(value[0])
+    items = list(map(unpacked, value))
+    if all(isinstance(item, dict) for item in items):
+        return _of_objects(items)
+    if not all(isinstance(item, str) for item in items) or not any(map(_CODE.search, items)):
+        raise Unreadable("are a list, but not of asserts or of objects with 'input' and 'output'")
+    return Tests(statements=tuple(textwrap.dedent(item).strip() for item in items if item.strip()))
+
+
+def _of_object(value: JSONObject) -> Tests:
+    if value.get("remote"):
+        raise Unreadable("are not in the row, which has only their addresses")
+    keys = {key: item for key, item in value.items() if item not in (None, "") or key == "expected_output"}
+    if "import_prefix" in keys:
+        keys["preamble"] = keys.pop("import_prefix")
+    function = keys.get("fn_name") or keys.get("func_name")
+    if keys.keys() & set(TEST_KEYS) - {"tests"}:
+        return Tests(keys=keys)
+    for names in _LISTS:
+        if all(name in keys for name in names):
+            inputs, outputs = (unpacked(keys.pop(name)) for name in names)
+            if not isinstance(inputs, list) or not isinstance(outputs, list):
+                raise Unreadable(f"need lists in {names[0]!r} and {names[1]!r}")
+            if len(inputs) != len(outputs):
+                raise Unreadable(f"have {len(inputs)} inputs and {len(outputs)} outputs")
+            return Tests(tuple(zip(inputs, outputs, strict=True)), function, keys=keys)
+    holder = next((key for key in _HOLDERS if key in keys), None)
+    if holder is None:
+        raise Unreadable(f"are an object with unknown keys: {', '.join(map(str, list(value)[:8]))}")
+    tests = read_tests(keys.pop(holder))
+    keys = {key: item for key, item in keys.items() if key not in _HOLDERS}
+    framework = {"framework": "pytest"} if holder == "pytest" else {}
+    return replace(tests, function=tests.function or function, keys=keys | framework | tests.keys)
+
+
+def _of_objects(items: list[JSONObject]) -> Tests:
+    pairs, functions, kinds = [], set(), set()
+    for item in items:
+        given, wanted = (next((key for key in keys if key in item), None) for keys in (_INPUT, _OUTPUT))
+        if given is None or wanted is None:
+            raise Unreadable(f"need 'input' and 'output' in each, and one has: {', '.join(map(str, list(item)[:8]))}")
+        pairs.append((item[given], item[wanted]))
+        metadata = item.get("metadata")
+        function = item.get("fn_name") or (metadata.get("func_name") if isinstance(metadata, dict) else None)
+        kind = item.get("type") or item.get("testtype")
+        kinds.add(kind in _CALL_TYPES if kind else bool(function))
+        functions.add(str(function) if function else None)
+    if len(kinds) > 1 or len(functions) > 1:
+        raise Unreadable("call several functions, or mix calls with standard input")
+    return Tests(tuple(pairs), next(iter(functions), None), True in kinds)

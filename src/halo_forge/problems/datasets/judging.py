@@ -1,0 +1,201 @@
+"""Turns the tests of a data set into the keys of halo-forge's own format, as strictly as is fair.
+
+The sets' own judges import much of the standard library before an answer, so that ``List`` and ``deque`` work without
+an import. So do the preambles here.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from typing import Any
+
+from halo_forge.problems.datasets.unpack import Unreadable, as_json, parsed
+from halo_forge.problems.fields import defines_check
+from halo_forge.problems.suites import build_suite
+from halo_forge.types import JSONObject
+
+Pairs = Sequence[tuple[Any, Any]]
+
+# Only modules that are loaded before a program starts, because each test starts one.
+_MODULES = "string re collections heapq bisect copy math itertools functools operator sys json builtins typing"
+_NODES = """\
+class ListNode:
+    def __init__(self, val=0, next=None):
+        self.val, self.next = val, next
+
+class TreeNode:
+    def __init__(self, val=0, left=None, right=None):
+        self.val, self.left, self.right = val, left, right
+"""
+_NODE_TOOLS = """
+def list_node(values):
+    head = None
+    for value in reversed(values or []):
+        head = ListNode(value, head)
+    return head
+
+def tree_node(values):
+    nodes = [None if value is None else TreeNode(value) for value in values or [None]]
+    children = iter(nodes[1:])
+    for node in nodes:
+        if node is not None:
+            node.left, node.right = next(children, None), next(children, None)
+    return nodes[0]
+
+def is_same_list(a, b):
+    while a is not None and b is not None and a.val == b.val:
+        a, b = a.next, b.next
+    return a is None and b is None
+
+def is_same_tree(a, b):
+    if a is None or b is None:
+        return a is None and b is None
+    return a.val == b.val and is_same_tree(a.left, b.left) and is_same_tree(a.right, b.right)
+"""
+_USES_NODE_TOOLS = re.compile(r"(?<!def )\b(list_node|tree_node)\(")
+_LOOKED_AT = 10_000  # characters of each expected output that decide how it is compared
+_FRACTION = re.compile(r"(?<!\S)-?[0-9]+\.[0-9]+(?:[eE][+-]?[0-9]+)?(?!\S)")
+_LARGE_INTEGER = re.compile(r"(?<!\S)-?[0-9]{7,}(?!\S)")  # a relative tolerance would let its neighbours pass
+_LEADING_ZERO = re.compile(r"(?<!\S)0[0-9]")
+_OTHER_WORD = re.compile(r"\b(?!(yes|no)\b)[a-z]", re.IGNORECASE)
+_ANY_CASE = re.compile(r"\b(any|arbitrary|either) (letter )?case\b|case[- ]insensitive", re.IGNORECASE)
+
+
+def _preamble(modules: str, without: Iterable[str] = ()) -> str:
+    """Imports of `modules` and of their names, `without` those that the answer has to define itself."""
+    names = modules.split()
+    lines = [*(f"from {module} import *" for module in names), f"import {', '.join(names)}"]
+    lines += ["sys.setrecursionlimit(50000)", "sys.set_int_max_str_digits(0)"]
+    return "\n".join([*lines, *(f"globals().pop({name!r}, None)" for name in sorted(without))]) + "\n"
+
+
+PROGRAM_PREAMBLE = _preamble(_MODULES)
+
+
+def _function_preamble(tested: Iterable[str]) -> str:
+    return _preamble(f"datetime random {_MODULES}", tested)
+
+
+def of_program(pairs: Pairs, question: str, *, by_tokens: bool) -> JSONObject:
+    """The keys for a program that reads standard input."""
+    cases = [{"stdin": _text(given), "expected_output": _text(wanted)} for given, wanted in pairs]
+    outputs = "\n".join(case["expected_output"][:_LOOKED_AT] for case in cases)
+    if _FRACTION.search(outputs):
+        comparison = "decimals" if _LARGE_INTEGER.search(outputs) else "numeric"
+    else:
+        comparison = "tokens" if by_tokens else "lines" if _LEADING_ZERO.search(outputs) else "decimals"
+    any_case = (by_tokens or _ANY_CASE.search(question) is not None) and _OTHER_WORD.search(outputs) is None
+    return {"cases": cases, "comparison": comparison, "case_sensitive": not any_case}
+
+
+def _text(value: Any) -> str:
+    """Input or output, which may be a list of lines."""
+    if isinstance(value, list | tuple):
+        lines = (" ".join(map(_text, line)) if isinstance(line, list) else _text(line) for line in value)
+        return "".join(line.removesuffix("\n") + "\n" for line in lines)
+    if value is None or isinstance(value, dict):
+        raise Unreadable("have an input or an output that is no text, and name no function")
+    return value.replace("\r\n", "\n") if isinstance(value, str) else as_json(value)
+
+
+def of_calls(pairs: Pairs, function: str, starter: str, *, is_leetcode: bool) -> JSONObject:
+    """The keys for calls of a function or of a method of ``Solution``, as bare asserts."""
+    if not function.isidentifier():
+        raise Unreadable(f"call {function!r}, which is not the name of a function")
+    signature = re.search(rf"^[ \t]*def {function}\((.*?)\)(.*?):[ \t]*$", starter, re.MULTILINE | re.DOTALL)
+    parameters, returns = (signature[1], signature[2]) if signature else ("", "")
+    types = [part for part in re.split(r",(?![^[]*\])", parameters) if part.strip() not in ("self", "")]
+    either = False
+    if all(isinstance(given, str) for given, _ in pairs):
+        calls = _from_json(pairs, len(types) if signature else None)
+    elif all(isinstance(given, list | tuple) for given, _ in pairs):
+        calls = [(list(given), wanted) for given, wanted in pairs]
+        if _are_wrapped([wanted for _, wanted in calls], returns, is_leetcode=is_leetcode):
+            calls, either = [(given, wanted[0]) for given, wanted in calls], not starter
+        calls = _unquoted(calls) if is_leetcode else calls
+    else:
+        raise Unreadable("need a list of arguments for each call")
+    nodes = [_node_kind(part) for part in (*types, returns)]
+    setup = (
+        f"try: _function, _is_method = Solution().{function}, True",
+        f"except (NameError, AttributeError): _function, _is_method = {function}, False",
+        f'_agrees = _helper["Calls"](_function, {"_is_method" if either else False}).agrees',
+        *([f"_agrees.__self__.use_nodes({nodes!r}, ListNode, TreeNode)"] if any(nodes) else []),
+    )
+    asserts = (f"assert _agrees({as_json(given)!r}, {as_json(wanted)!r})" for given, wanted in calls)
+    preamble = _function_preamble([function]) + (_NODES if any(nodes) else "")
+    return {"tests": build_suite("calls", setup, asserts), "preamble": preamble}
+
+
+def _from_json(pairs: Pairs, parameters: int | None) -> list[tuple[list[Any], Any]]:
+    """Calls whose arguments are one JSON value a line, or one JSON list."""
+    arguments = [[parsed(line) for line in given.split("\n") if line.strip()] for given, _ in pairs]
+    are_lists = all(len(one) == 1 and isinstance(one[0], list) and len(one[0]) == parameters for one in arguments)
+    calls = []
+    for given, (_, wanted) in zip(arguments, pairs, strict=True):
+        with suppress(Unreadable):  # a result that is a text may lack its quotes
+            wanted = parsed(wanted) if isinstance(wanted, str) else wanted
+        calls.append((given[0] if are_lists else given, wanted))
+    return calls
+
+
+def _are_wrapped(results: Sequence[Any], returns: str, *, is_leetcode: bool) -> bool:
+    """Whether each result is in a list of one, as Codewars has them."""
+    if not all(isinstance(result, list) and len(result) == 1 for result in results):
+        return False
+    if "->" not in returns or "Node" in returns:
+        return not is_leetcode or all(isinstance(result[0], list) for result in results)
+    depth = len(re.findall(r"\b(?:list|tuple|sequence)\b", returns, re.IGNORECASE))
+    return max(map(_depth, results)) > depth
+
+
+def _depth(value: Any) -> int:
+    return 1 + max(map(_depth, value), default=0) if isinstance(value, list) else 0
+
+
+def _unquoted(calls: list[tuple[list[Any], Any]]) -> list[tuple[list[Any], Any]]:
+    """The calls without the quotes that APPS has left around all texts of some problems."""
+    texts = [value for given, wanted in calls for value in (*given, wanted) if isinstance(value, str)]
+    if not all(len(text) > 1 and text[0] == text[-1] == '"' for text in texts):
+        return calls
+
+    def bare(value: Any) -> Any:
+        return value[1:-1] if isinstance(value, str) else value
+
+    return [(list(map(bare, given)), bare(wanted)) for given, wanted in calls]
+
+
+def _node_kind(annotation: str) -> str:
+    """``list`` or ``tree`` for a node, ``lists`` or ``trees`` for a list of nodes, and empty for any other type."""
+    found = re.search(r"([Ll]ist\[.*)?\b(List|Tree)Node\b", annotation)
+    return "" if found is None else found[2].lower() + "s" * bool(found[1])
+
+
+def of_statements(statements: Sequence[str]) -> JSONObject:
+    """The keys for a list of asserts."""
+    tests = "\n".join(statements) + "\n"
+    called = set(re.findall(r"(?<![\w.])([A-Za-z_]\w*)\(", tests)) - {"deque", "defaultdict", "Counter", "OrderedDict"}
+    return {"tests": tests, "preamble": _function_preamble(called) + _nodes_for(tests)}
+
+
+def of_file(tests: str, entry_point: str | None) -> JSONObject:
+    """The keys for a Python file of tests.
+
+    If LeetCode's ``check(candidate)`` only asserts, each assert becomes a statement of its own.
+    """
+    if defines_check(tests) and (call := re.search(r"^check\(\s*([\w.()]+?)\s*\)\s*\Z", tests, re.MULTILINE)):
+        tests, entry_point = tests[: call.start()], call[1]
+    if entry_point is None or not entry_point.startswith("Solution()"):
+        return {"tests": tests, "entry_point": entry_point}
+    preamble = _function_preamble([]) + _nodes_for(tests)
+    head, *body = filter(str.strip, tests.split("\n"))
+    if head.strip() == "def check(candidate):" and all(re.fullmatch(r"    assert .*[^\\,([{]", line) for line in body):
+        tests = "\n".join([f"candidate = {entry_point}", *map(str.strip, body)]) + "\n"
+    return {"tests": tests, "entry_point": entry_point, "preamble": preamble}
+
+
+def _nodes_for(tests: str) -> str:
+    """LeetCode's nodes and the functions that build and compare them, if the tests take them for granted."""
+    return _NODES + _NODE_TOOLS if _USES_NODE_TOOLS.search(tests) else ""

@@ -1,0 +1,119 @@
+"""Reads the parts of a row beside its tests: the prompt, the limits and the reference solution."""
+
+from __future__ import annotations
+
+import itertools
+import math
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Any
+
+from halo_forge.languages import NAMES, Language
+from halo_forge.problems.datasets.shapes import Shape, at, first
+from halo_forge.problems.datasets.unpack import Unreadable, unpacked
+from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
+from halo_forge.types import JSONObject, Outcome, Submission
+
+_AMOUNT = re.compile(r"([0-9]+(?:\.[0-9]+)?)\s*([a-z]*)")
+_SECONDS = {"s": 1.0, "ms": 0.001, "mil": 0.001, "min": 60.0}  # by the beginning of the unit
+_MEGABYTES = {"b": 1e-6, "k": 1 / 1024, "m": 1.0, "g": 1024.0}
+_LEAST_MB = 32  # below it no interpreter starts; TACO has CodeChef's limit for the source, 50000 bytes, in this place
+_NUMBERED_LANGUAGES = {2: "cpp", 3: "python", 4: "java"}  # of CodeContests, where 1 is Python 2
+_MAX_WRONG = 5
+_FAILURES = tuple(outcome for outcome in Outcome if outcome not in (Outcome.ACCEPTED, Outcome.JUDGE_ERROR))
+_SUBMITTED = {**NAMES, "pypy3": Language.PYTHON}
+
+
+def statement(row: JSONObject, shape: Shape) -> str | None:
+    """The problem as the row states it, with its sections."""
+    found = first(row, shape.statement)
+    if not isinstance(found, str):
+        return None
+    sections = ((heading, at(row, path)) for path, heading in shape.sections.items())
+    return "\n\n".join([found.strip(), *(f"## {heading}\n{_section(part)}" for heading, part in sections if part)])
+
+
+def _section(part: Any) -> str:
+    if not isinstance(part, list):
+        return str(part).strip()
+    texts = ((key, str(one.get(key)).strip()) for one in part if isinstance(one, dict) for key in ("input", "output"))
+    return "\n".join(f"```{key}\n{text}\n```" for key, text in texts)
+
+
+def whole_prompt(row: JSONObject, shape: Shape) -> JSONObject:
+    """The keys ``prompt`` and ``system_prompt``, as far as the row has a prompt that is ready to be sent."""
+    found = first(row, shape.prompt)
+    if isinstance(found, str) and re.match(r"\s*\[\s*\{", found):  # messages in a CSV file
+        with suppress(Unreadable):
+            found = unpacked(found)
+    if isinstance(found, str):
+        return {"prompt": found.removeprefix("user: ")}
+    messages = [message for message in found if isinstance(message, dict)] if isinstance(found, list) else []
+    texts = {
+        key: "\n\n".join(_content(message.get("content")) for message in messages if message.get("role") in roles)
+        for key, roles in (("prompt", ("user",)), ("system_prompt", ("system", "developer")))
+    }
+    return {key: text for key, text in texts.items() if text.strip()}
+
+
+def _content(content: Any) -> str:
+    if isinstance(content, list):
+        return "".join(str(part.get("text") or "") for part in content if isinstance(part, dict))
+    return content if isinstance(content, str) else ""
+
+
+def limits(row: JSONObject, shape: Shape) -> JSONObject:
+    """The keys ``time_limit`` and ``memory_limit``, as far as the row has usable ones."""
+    time = row.get("time_limit")
+    if isinstance(time, dict):
+        time = f"{time.get('seconds') or 0}.{time.get('nanos') or 0:0>9} s"
+    seconds = _amount(time, shape.seconds, _SECONDS)
+    megabytes = _amount(row.get("memory_limit"), shape.megabytes, _MEGABYTES)
+    if isinstance(in_bytes := row.get("memory_limit_bytes"), int):
+        megabytes = in_bytes / 1e6  # CodeContests has 256000000 for 256 MB
+    return {
+        **({"time_limit": seconds} if 0 < seconds <= MAX_TIME_S else {}),
+        **({"memory_limit": math.ceil(megabytes)} if _LEAST_MB <= megabytes <= MAX_MEMORY_MB else {}),
+    }
+
+
+def _amount(value: Any, bare: float, units: dict[str, float]) -> float:
+    """A limit such as ``2``, ``256 megabytes`` or ``0.5 - 1 seconds``, whose upper end counts; 0 if there is none."""
+    found = _AMOUNT.findall(str(value).lower())
+    if not found:
+        return 0.0
+    number, unit = found[-1]
+    factor = next((factor for start, factor in units.items() if unit.startswith(start)), 0.0) if unit else bare
+    return float(number) * factor
+
+
+def reference(row: JSONObject, shape: Shape) -> str | None:
+    """The first of the row's solutions in Python 3, or else the first in another language, in a labelled fence."""
+    solutions = list(_programs(first(row, shape.reference)))
+    in_python = (code for language, code in solutions if language is Language.PYTHON)
+    others = (f"```{language}\n{code.rstrip()}\n```" for language, code in solutions)
+    return next(in_python, None) or next(others, None)
+
+
+def submissions(row: JSONObject, shape: Shape) -> tuple[Submission, ...]:
+    """The first of the programs that the row knows to be wrong. Some rows have thousands."""
+    wrong = itertools.islice(_programs(first(row, shape.wrong)), _MAX_WRONG)
+    return tuple(
+        Submission(f"incorrect/{number}", language, code, _FAILURES) for number, (language, code) in enumerate(wrong, 1)
+    )
+
+
+def _programs(value: Any) -> Iterator[tuple[Language, str]]:
+    """The programs of a value that has one or several, as far as their languages can be judged."""
+    with suppress(Unreadable):
+        value = unpacked(value)
+    if isinstance(value, dict):
+        languages = (_NUMBERED_LANGUAGES.get(number, "") for number in value.get("language") or ())
+        value = [
+            {"language": name, "code": code} for name, code in zip(languages, value.get("solution") or (), strict=False)
+        ]
+    for item in value if isinstance(value, list) else [value]:
+        name, code = (item.get("language", "python"), item.get("code")) if isinstance(item, dict) else ("python", item)
+        if (language := _SUBMITTED.get(str(name).lower())) is not None and isinstance(code, str) and code.strip():
+            yield language, code

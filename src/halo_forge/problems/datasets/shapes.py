@@ -1,0 +1,157 @@
+"""Where the published data sets have the parts of a problem.
+
+A path names a value of a row, such as ``reward_model.ground_truth``; a text on the way may be JSON. Of several paths,
+the first that has a value counts. The defaults of `Shape` fit most sets, also after their rows have been converted for
+a trainer. A set that differs has an entry in `SHAPES`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any
+
+from halo_forge.problems.datasets.unpack import Unreadable, unpacked
+from halo_forge.types import JSONObject
+
+Paths = tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Shape:
+    """The layout of a data set's rows.
+
+    Attributes:
+        fits: whether a row has this shape.
+        prompt: a whole prompt, as a text or as messages.
+        statement: otherwise, the problem alone, to which a request is added.
+        sections: by path, the heading of a further part of the statement.
+        tests: see `halo_forge.problems.datasets.encodings`.
+        joins_tests: whether the tests of all paths count.
+        function: the name of the function that tests call.
+        wrong: programs that are known to be wrong.
+        origin: names the site that the problem is from.
+        seconds, megabytes: what a limit that is a bare number counts, in these units.
+        framework: what runs a file of tests, unless that can be left to the file.
+        by_tokens: whether output is compared word by word, with ``yes`` and ``no`` in any letter case.
+        checker: the path of a checker's source, and the convention in which it is called.
+        not_judged: by path, why a row that has a value there can't be judged.
+        remarks: see `Format.remarks`.
+    """
+
+    fits: Callable[[JSONObject], bool]
+    id: Paths = ("id", "task_id", "problem_id", "question_id", "query_id", "hash_id", "pid", "hash")
+    prompt: Paths = ("prompt", "messages", "responses_create_params.input")
+    statement: Paths = ("question", "problem", "problem_statement", "question_content", "description", "instruction")
+    sections: Mapping[str, str] = field(default_factory=dict)
+    starter: Paths = ("starter_code", "extra_info.starter_code", "test_info.0.function_declaration")
+    tests: Paths = (
+        "reward_model.ground_truth",  # verl: Eurus, Skywork, Code-R1, Guru, Klear
+        "ground_truth",  # open-instruct, Dolci, rllm
+        "reward_spec.ground_truth",  # SkyRL
+        "verifier_metadata.unit_tests",  # NeMo Gym
+        "verification_info",  # PrimeIntellect, open-r1
+        "input_output",  # APPS, TACO, AReaL
+        "tests",  # DeepCoder, AceCode V2
+        "test_cases",  # AceCode
+        "unit_tests",
+        "test",
+        "test_code",
+        "info.tests",  # INTELLECT-3
+    )
+    joins_tests: bool = False
+    function: Paths = ("fn_name", "func_name", "metadata.func_name", "extra_info.fn_name", "extra_info.func_name")
+    preamble: Paths = ("preamble", "import_prefix")
+    reference: Paths = ("solution", "solutions", "gold_standard_solution", "canonical_solution")
+    wrong: Paths = ("incorrect_solutions", "incorrect_submissions")
+    difficulty: Paths = ("difficulty", "gpt_difficulty", "metadata.difficulty", "rating")
+    origin: Paths = ("source", "url", "data_source", "info.source")
+    seconds: float = 1.0
+    megabytes: float = 1.0
+    framework: str | None = None
+    by_tokens: bool = False
+    checker: tuple[str, str] | None = None
+    not_judged: Mapping[str, str] = field(default_factory=dict)
+    remarks: Mapping[str, str] = field(default_factory=dict)
+
+
+def _with(*keys: str) -> Callable[[JSONObject], bool]:
+    return lambda row: all(key in row for key in keys)
+
+
+def _with_any(*keys: str) -> Callable[[JSONObject], bool]:
+    return lambda row: any(key in row for key in keys)
+
+
+_FILES = "it reads and writes files, and not standard input and output"
+_CONTESTS = ("public_tests", "private_tests", "generated_tests")
+
+SHAPES: Mapping[str, Shape] = {
+    "leetcode": Shape(
+        lambda row: "test" in row and str(row.get("entry_point")).startswith("Solution()"),
+        prompt=("query",),
+        statement=("problem_description", "question"),
+        tests=("test",),
+        preamble=("prompt",),
+        reference=("completion",),
+        difficulty=("difficulty", "meta.difficulty"),
+    ),
+    "codeforces": Shape(
+        _with_any("official_tests", "official_tests_complete"),
+        sections={"input_format": "Input", "output_format": "Output", "examples": "Examples", "note": "Note"},
+        tests=("official_tests", "examples"),
+        by_tokens=True,
+        checker=("generated_checker", "open-r1"),
+        not_judged={"interaction_format": "it is interactive, and has no interactor"},
+        remarks={"generated_tests": "only the official tests are run; the generated ones are in files of their own"},
+    ),
+    "code-contests": Shape(
+        lambda row: any(isinstance(row.get(key), dict) and "input" in row[key] for key in _CONTESTS),
+        id=("id", "name"),
+        tests=_CONTESTS,
+        joins_tests=True,
+        difficulty=("cf_rating",),
+        by_tokens=True,
+        not_judged={"input_file": _FILES, "output_file": _FILES},
+    ),
+    "code-contests-plus": Shape(
+        _with_any("correct_submissions", "generator_cmd", "true_positive_rate"),
+        tests=("test_cases",),
+        reference=("correct_submissions",),
+        seconds=0.001,
+        by_tokens=True,
+        checker=("checker", "testlib"),
+    ),
+    "hardtests": Shape(
+        _with("pid", "test_cases"),
+        tests=("test_cases",),
+        checker=("test_cases_kit.output_judging_function", "function"),
+    ),
+    "kodcode": Shape(_with_any("test_info", "gpt_pass_percentage"), tests=("test", "test_code"), framework="pytest"),
+    "opencodeinstruct": Shape(_with("unit_tests", "input", "output"), statement=("input",), reference=("output",)),
+}
+USUAL = Shape(lambda row: True)
+
+
+def shape_of(row: JSONObject) -> Shape:
+    """The shape of a row."""
+    return next((shape for shape in SHAPES.values() if shape.fits(row)), USUAL)
+
+
+def at(row: JSONObject, path: str) -> Any:
+    """The value at a path; ``None`` if there is none, or it is empty."""
+    value: Any = row
+    for step in path.split("."):
+        with suppress(Unreadable):
+            value = unpacked(value)
+        if isinstance(value, list) and step.isdecimal():
+            value = dict(enumerate(value)).get(int(step))
+        else:
+            value = value.get(step) if isinstance(value, dict) else None
+    return None if value in ("", [], {}) or (isinstance(value, str) and value.isspace()) else value
+
+
+def first(row: JSONObject, paths: Iterable[str]) -> Any:
+    """The value at the first path that has one, or ``None``."""
+    return next((value for path in paths if (value := at(row, path)) is not None), None)

@@ -1,0 +1,126 @@
+"""Takes values out of the texts that data sets store them in: JSON, a Python literal, or a packed pickle of JSON.
+
+Nothing is executed. A pickle's opcodes are read, and have to be those of a single string.
+"""
+
+from __future__ import annotations
+
+import ast
+import base64
+import json
+import pickletools
+import re
+import warnings
+import zlib
+from collections.abc import Mapping
+from decimal import Decimal
+from typing import Any
+
+MAX_UNPACKED_BYTES = 512 * 1024 * 1024
+_MAX_LITERAL_CHARS = 64 * 1024 * 1024
+_MAX_LAYERS = 4
+_STRUCTURE = re.compile(r"""\s*(\{\s*(["'][\w ]*["']\s*:|\})|\[\s*([][{"'0-9-]|true|false|null))|"[\[{]""")
+_PACKED = re.compile(r"e[AFJN][A-Za-z0-9+/]{14,}={0,2}\s*\Z")  # zlib's header in base64
+_STRING_OPCODES = frozenset({"PROTO", "FRAME", "MEMOIZE", "BINPUT", "LONG_BINPUT", "PUT", "STOP"})
+_VALUES = frozenset({"input", "inputs", "output", "outputs"})  # of tests, in which ``None`` is a value like any other
+
+
+class Unreadable(ValueError):
+    """A row seems to hold tests, which can't be read. The message continues "the tests …"."""
+
+
+def is_encoded(text: str) -> bool:
+    """Whether a text stands for a list or an object, to judge by its beginning."""
+    return _STRUCTURE.match(text) is not None or _PACKED.match(text, 0, 200) is not None
+
+
+def is_source(value: Any) -> bool:
+    """Whether a value is source code and not encoded data, even if it begins like ``[ "$(f)" = 1 ]``."""
+    if not isinstance(value, str) or not value.strip():
+        return False
+    if not is_encoded(value):
+        return True
+    if len(value) > 100_000:  # data, whose parsing would take long
+        return False
+    try:
+        unpacked(value)
+    except Unreadable:
+        return value.lstrip().startswith("[") and re.match(r'\s*\[\s*(\{|"\s*(\\n)?assert)', value) is None
+    return False
+
+
+def unpacked(value: Any) -> Any:
+    """The value that a text stands for, through all its layers. Other values and texts stay as they are.
+
+    Raises:
+        Unreadable: the text begins like such a value, and is none.
+    """
+    for _ in range(_MAX_LAYERS):
+        if not isinstance(value, str) or not is_encoded(value):
+            break
+        value = unpickled(value) if value.startswith("e") else parsed(value)
+    return value
+
+
+def parsed(text: str) -> Any:
+    """The value of JSON or of a Python literal. Integers may have any length."""
+    try:
+        return json.loads(text, parse_int=_integer, strict=False)
+    except (ValueError, RecursionError) as fault:
+        reason = str(fault)
+    try:
+        if len(text) <= _MAX_LITERAL_CHARS:
+            with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
+                return ast.literal_eval(text.strip())
+    except (ValueError, SyntaxError, TypeError, RecursionError, MemoryError):
+        pass
+    raise Unreadable(f"are neither JSON nor a Python literal: {reason}")
+
+
+def _integer(digits: str) -> int:
+    return int(digits) if len(digits) < 600 else int(Decimal(digits))  # int refuses long texts
+
+
+def as_json(value: Any) -> str:
+    """`value` as JSON on one line, also if it has integers that are too long for `json`."""
+    try:
+        return json.dumps(value)
+    except TypeError as fault:
+        raise Unreadable(f"hold a value that is no JSON: {fault}") from None
+    except ValueError:
+        if isinstance(value, dict):
+            return "{" + ", ".join(f"{json.dumps(str(key))}: {as_json(item)}" for key, item in value.items()) + "}"
+        return str(Decimal(value)) if isinstance(value, int) else f"[{', '.join(map(as_json, value))}]"
+
+
+def unpickled(packed: str) -> str:
+    """The string in a pickle that is compressed with zlib and encoded in base64."""
+    strings: list[str] = []
+    try:
+        zipped = base64.b64decode(packed.strip(), validate=True)
+        pickled = zlib.decompressobj().decompress(zipped, MAX_UNPACKED_BYTES + 1)
+        if len(pickled) > MAX_UNPACKED_BYTES:
+            raise ValueError(f"it has more than {MAX_UNPACKED_BYTES // 1024**2} MB")
+        for opcode, argument, _ in pickletools.genops(pickled):
+            if isinstance(argument, str) and "UNICODE" in opcode.name:
+                strings.append(argument)
+            elif opcode.name not in _STRING_OPCODES:
+                raise ValueError(f"it has the instruction {opcode.name}")
+        if len(strings) != 1:
+            raise ValueError(f"it has {len(strings)} strings")
+    except (ValueError, zlib.error) as fault:
+        raise Unreadable(f"are no zipped pickle of a string in base64: {fault}") from None
+    return strings[0]
+
+
+def plain(value: Any, *, keeps_null: bool = False) -> Any:
+    """A row as JSON has it: lists for the arrays of numpy and pandas, and no keys that only other rows have."""
+    if isinstance(value, str):
+        return value
+    if hasattr(value, "tolist"):
+        value = value.tolist()
+    if isinstance(value, Mapping):
+        items = {key: plain(item, keeps_null=keeps_null or key in _VALUES) for key, item in value.items()}
+        missing = {key for key, item in items.items() if item is None or item != item}  # pandas writes NaN for None
+        return {key: item for key, item in items.items() if keeps_null or key in _VALUES or key not in missing}
+    return [plain(item, keeps_null=keeps_null) for item in value] if isinstance(value, list | tuple) else value

@@ -1,0 +1,105 @@
+"""Comparing what a function returns with the JSON that a data set expects of it.
+
+JSON has no tuples and only strings as keys, so neither difference counts. Floats may differ by 1e-6. A linked list is
+the list of its values, and a tree is that of its levels, as on LeetCode.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+import sys
+
+TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+if TYPE_CHECKING:
+    from typing import Any
+
+
+sys.set_int_max_str_digits(0)  # of this process, which executes this suite alone
+
+
+class Calls:
+    """Calls of one function."""
+
+    def __init__(self, function: Any, may_wrap: bool) -> None:
+        """With `may_wrap`, the row does not show whether a list around each result belongs to it."""
+        self._function, self._may_wrap = function, may_wrap
+        self._kinds = [""]
+
+    def use_nodes(self, kinds: list[str], list_node: Any, tree_node: Any) -> None:
+        """`kinds` has ``list``, ``lists``, ``tree``, ``trees`` or nothing for each parameter, and then the result."""
+        self._kinds, self._list_node, self._tree_node = kinds, list_node, tree_node
+
+    def agrees(self, arguments: str, expected: str) -> bool:
+        """Call the function with the items of a JSON list, and compare with a JSON text."""
+        wanted, given = json.loads(expected), list(map(with_integer_keys, json.loads(arguments)))
+        for position, kind in enumerate(self._kinds[:-1][: len(given)]):
+            given[position] = self._built(kind, given[position])
+        got = values_of(self._kinds[-1], self._function(*given), len(expected))
+        if self._kinds[-1] and wanted is None:
+            wanted = []
+        if not same(got, wanted) and not (self._may_wrap and same(got, [wanted])):
+            raise AssertionError(f"expected {shown(wanted)}, got {shown(got)}")
+        return True
+
+    def _built(self, kind: str, values: Any) -> Any:
+        if not kind or not isinstance(values, list):
+            return values
+        if kind.endswith("s"):
+            return [self._built(kind[:-1], one) for one in values]
+        if kind == "list":
+            head = None
+            for value in reversed(values):
+                head = self._list_node(value, head)
+            return head
+        nodes = [None if value is None else self._tree_node(value) for value in values or [None]]
+        children = iter(nodes[1:])
+        for node in nodes:
+            if node is not None:
+                node.left, node.right = next(children, None), next(children, None)
+        return nodes[0]
+
+
+def with_integer_keys(value: Any) -> Any:
+    """An argument with the integer keys that JSON has made strings of."""
+    if isinstance(value, dict) and all(re.fullmatch(r"0|-?[1-9][0-9]*", key) for key in value):
+        return {int(key): item for key, item in value.items()}
+    return value
+
+
+def values_of(kind: str, result: Any, most: int) -> Any:
+    """A result without its nodes. No more than `most` of them are followed, because they may form a circle."""
+    if not kind:
+        return result
+    if kind.endswith("s"):
+        return [values_of(kind[:-1], one, most) for one in result]
+    nodes, values = [result], []
+    for node in nodes:
+        values.append(None if node is None else node.val)
+        if node is not None and len(values) <= most:
+            nodes += [node.next] if kind == "list" else [node.left, node.right]
+    while values and values[-1] is None:
+        values.pop()
+    return values
+
+
+def same(got: Any, wanted: Any) -> bool:
+    """Whether a result is what JSON makes of the expected one."""
+    if isinstance(wanted, list):
+        return isinstance(got, (list, tuple)) and len(got) == len(wanted) and all(map(same, got, wanted))
+    if isinstance(wanted, dict):
+        if not isinstance(got, dict):
+            return False
+        named = {key if isinstance(key, str) else json.dumps(key, default=str): item for key, item in got.items()}
+        return len(got) == len(wanted) and all(key in named and same(named[key], wanted[key]) for key in wanted)
+    if isinstance(wanted, float) and isinstance(got, (int, float)) and abs(got) < 1e308:
+        # A large float that is whole stands for a count, whose neighbours are wrong.
+        return math.isclose(got, wanted, rel_tol=1e-12 if wanted.is_integer() else 1e-6, abs_tol=1e-6)
+    return bool(got == wanted) or (wanted != wanted and isinstance(got, float) and math.isnan(got))
+
+
+def shown(value: Any) -> str:
+    """A value for a message."""
+    text = repr(value)
+    return text if len(text) <= 200 else text[:200] + "…"

@@ -1,0 +1,160 @@
+"""The one reader of a record, for files, the hub, `halo_forge.Judge`, the reward functions and the server.
+
+A row has halo-forge's own keys (`halo_forge.problems.jsonl`), those of a benchmark, or those of a data set for training
+(`halo_forge.problems.datasets`). A row that seems to hold tests is never judged by compiling alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from halo_forge.errors import UserError, quote
+from halo_forge.problems import bigcodebench, evalplus, humaneval, jsonl, livecodebench, mbpp, multipl_e
+from halo_forge.problems.base import Format, read_problem
+from halo_forge.problems.datasets import convert
+from halo_forge.problems.datasets.encodings import seems_tests
+from halo_forge.problems.datasets.shapes import SHAPES, USUAL, Shape, first, shape_of
+from halo_forge.problems.datasets.unpack import is_source, plain
+from halo_forge.problems.files import Record, Source
+from halo_forge.problems.findings import Findings, is_like_tests
+from halo_forge.types import JSONObject, LimitOverrides, Limits, Problem, TestStyle
+
+JUDGING_KEYS = convert.JUDGING_KEYS
+_SOURCE = Source("judge", UserError)
+_ALWAYS_TESTS = ("reward_model", "ground_truth", "input_output", "verification_info", "verifier_metadata")
+
+
+def _has_own_tests(row: JSONObject) -> bool:
+    return (
+        is_source(row.get("tests"))
+        or "interactor" in row
+        or any(row.get(key) is not None for key in jsonl.TEST_KEYS if key != "tests")
+    )
+
+
+def _shape(row: JSONObject) -> Shape | None:
+    """The shape of a data set's row; ``None`` for one in halo-forge's own format."""
+    if _has_own_tests(row):
+        return None
+    shape = shape_of(row)
+    has_own_prompt = isinstance(row.get("prompt"), str)
+    is_of_a_set = any(key in row for key in _ALWAYS_TESTS) or (not has_own_prompt and first(row, USUAL.statement))
+    return shape if shape is not USUAL or is_of_a_set or convert.tests_of(row, shape) else None
+
+
+def _data_set_format(shape: Shape) -> Format:
+    def read_keys(row: JSONObject) -> set[str]:
+        """All but tests that are left aside: a data set has many columns that nobody expects to be read."""
+        used = {path.partition(".")[0] for path in convert.tests_of(row, shape)} | set(jsonl.TEST_KEYS)
+        unread = (key for key in row.keys() - used if is_like_tests(key) and seems_tests(row[key]))
+        return row.keys() - (set(unread) if shape is USUAL and "" not in used else set())
+
+    return Format(
+        frozenset(),
+        shape.fits,
+        partial(convert.to_problem, shape=shape),
+        shape.remarks,
+        odd_numbers=True,
+        read_keys=read_keys,
+        without_tests=lambda record: None if convert.tests_of(record.data, shape) else convert.id_of(record, shape),
+        repeats_ids=True,
+    )
+
+
+_OF_SHAPES = {id(shape): _data_set_format(shape) for shape in (*SHAPES.values(), USUAL)}
+
+FORMAT = replace(jsonl.FORMAT, of_record=lambda row: _OF_SHAPES.get(id(_shape(row)), jsonl.FORMAT))
+"""halo-forge's own format and those of the data sets, between which each record chooses."""
+
+COLUMNS = frozenset({*jsonl.ID_KEYS, *jsonl.OTHER_NAMES, *USUAL.statement, *_ALWAYS_TESTS, "input", "inputs"})
+"""Keys that are read beside those of `FORMATS`."""
+
+# Tried in this order, after the formats of plug-ins. A file that none recognises is read as halo-forge's own format, so
+# that the error message says what is missing.
+FORMATS: dict[str, Format] = {
+    "evalplus": evalplus.FORMAT,
+    "evalplus-hub": evalplus.HUB_FORMAT,
+    "mbpp": mbpp.FORMAT,
+    "multipl-e": multipl_e.FORMAT,
+    "livecodebench": livecodebench.FORMAT,
+    "bigcodebench": bigcodebench.FORMAT,
+    "humaneval": humaneval.FORMAT,
+    "halo-forge": FORMAT,
+}
+
+
+def known_format(row: JSONObject) -> Format:
+    """The built-in format that recognises a file by its first record."""
+    has_data_as_tests = "tests" in row and not is_source(row["tests"]) and seems_tests(row["tests"])
+    if shape_of(row) is not USUAL or has_data_as_tests:  # some have the keys of a benchmark, with other meanings
+        return FORMAT
+    return next((form for form in FORMATS.values() if form.required <= row.keys() and form.recognises(row)), FORMAT)
+
+
+def read_row(row: Mapping[str, Any], defaults: Mapping[str, Any] | None = None, number: int = 1) -> Problem:
+    """The problem of a row, for judging alone: the row needs neither a question nor an id.
+
+    If the tests of a data set's row are invalid or missing, the problem has a `Problem.fault`.
+
+    Args:
+        defaults: keys of `JUDGING_KEYS`, for rows that lack them and that they apply to.
+        number: the row's position, for messages.
+
+    Raises:
+        UserError: the row is invalid, or has a key that was probably meant for tests and no tests.
+    """
+    data, settings = plain(row), dict(defaults or {})
+    form = known_format(data)
+    is_benchmark = form is not FORMAT and (not _has_own_tests(data) or "stop_tokens" in data)
+    if is_benchmark and (isinstance(data.get("prompt"), str) or "prompt" not in form.keys or form is mbpp.FORMAT):
+        problem = read_problem(Record(number, data, "problem"), form, _SOURCE)
+        return _with_limits(problem, form.limits, settings)
+    if (shape := _shape(data)) is not None:
+        record = Record(number, {shape.statement[0]: "-", shape.id[0]: "-"} | data, "problem")
+        to_problem = partial(convert.to_problem, shape=shape, defaults=settings)
+        return read_problem(record, replace(_OF_SHAPES[id(shape)], to_problem=to_problem), _SOURCE)
+    if not isinstance(data.get("prompt"), str):
+        data["prompt"] = "-"
+    record = Record(number, {"id": "-"} | jsonl.with_defaults(data, settings), "problem")
+    problem = read_problem(record, jsonl.FORMAT, _SOURCE)
+    if problem.test_style is TestStyle.COMPILE:
+        _refuse_unread_tests(record)
+    return problem
+
+
+def _with_limits(problem: Problem, of_benchmark: Limits, settings: JSONObject) -> Problem:
+    """The problem with the limits that a run would take from its set."""
+    usual = Limits()
+    cpu_s = settings.get("time_limit", None if of_benchmark.cpu_s == usual.cpu_s else of_benchmark.cpu_s)
+    memory = settings.get("memory_limit", None if of_benchmark.memory_mb == usual.memory_mb else of_benchmark.memory_mb)
+    own = problem.limits
+    return replace(problem, limits=LimitOverrides(own.cpu_s or cpu_s, own.memory_mb or memory))
+
+
+def _refuse_unread_tests(record: Record) -> None:
+    findings = Findings(jsonl.FORMAT)
+    for key in sorted(record.data.keys() - jsonl.FORMAT.keys):
+        meant = findings.similar(key)
+        if meant in jsonl.FORMAT.tests or (is_like_tests(key) and not isinstance(record.data[key], bool)):
+            advice = f"did you mean {quote(meant or 'tests')}? Without tests, every answer that compiles passes"
+            raise _SOURCE.bad(f"{quote(key)} is not a key; {advice}", record)
+
+
+def row_of(ground_truth: Any, extra_info: Mapping[str, Any] | None = None) -> JSONObject:
+    """The row for a trainer that passes only a ground truth, and perhaps more about the problem."""
+    truth, more = plain(ground_truth), plain(extra_info or {})
+    if not seems_tests(truth) and _has_own_tests(more):
+        given = more | truth if isinstance(truth, dict) else more
+        return {key: value for key, value in given.items() if key in JUDGING_KEYS}
+    return {"ground_truth": truth, "extra_info": more}
+
+
+def has_tests(row: Mapping[str, Any]) -> bool:
+    """Whether a row is a code problem with tests, and not for example a maths problem. The tests may be invalid."""
+    data = plain(row)
+    if _has_own_tests(data) or convert.tests_of(data, shape_of(data)):
+        return True
+    return known_format(data) is not FORMAT
