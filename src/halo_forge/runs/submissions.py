@@ -1,0 +1,79 @@
+"""Judges the programs whose verdicts are published with their problems, and says where the verdicts differ."""
+
+from __future__ import annotations
+
+import threading
+from dataclasses import dataclass, replace
+
+from halo_forge.errors import ToolchainError
+from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Submission, Verdict
+from halo_forge.verifiers.base import Verifier
+from halo_forge.verifiers.verdict import judge
+
+
+@dataclass(frozen=True, slots=True)
+class JudgedSubmission:
+    """A submission with its verdict here.
+
+    Attributes:
+        verdict: ``None`` if it was not run; `skipped` says why.
+    """
+
+    problem_id: str
+    submission: Submission
+    verdict: Verdict | None = None
+    skipped: str = ""
+
+    @property
+    def agrees(self) -> bool:
+        """Whether it got a verdict that is published for it."""
+        return self.verdict is not None and self.verdict.outcome in self.submission.expected
+
+    @property
+    def may_be_too_slow(self) -> bool:
+        """Whether a time limit is its verdict here, or may be the published one."""
+        is_here = self.verdict is not None and self.verdict.outcome is Outcome.TIME_LIMIT
+        return is_here or Outcome.TIME_LIMIT in self.submission.expected
+
+    @property
+    def difference(self) -> str:
+        """``time_limit, not accepted``."""
+        assert self.verdict is not None
+        expected = self.submission.expected
+        is_any_failure = Outcome.ACCEPTED not in expected and {Outcome.WRONG_ANSWER, Outcome.TIME_LIMIT} <= set(
+            expected
+        )
+        return f"{self.verdict.outcome.value}, not {'rejected' if is_any_failure else expected[0].value}"
+
+
+class SubmissionJudge:
+    """Judges each submission in its own language. Safe to use from several threads at once."""
+
+    def __init__(self, verifier: Verifier) -> None:
+        self._verifier = verifier
+        self._lock = threading.Lock()
+        self._missing: dict[Language, str] = {}  # why a language can't be judged; empty if it can
+
+    def judge(self, problem: Problem, submission: Submission) -> JudgedSubmission:
+        """The verdict, which is that of the first case that fails."""
+        if submission.language is None:
+            return JudgedSubmission(problem.id, submission, skipped="in another language, or in several files")
+        if missing := self._prepare(submission.language):
+            return JudgedSubmission(problem.id, submission, skipped=missing)
+        preamble = problem.preamble if submission.language is problem.language else None
+        own = replace(problem, language=submission.language, preamble=preamble, stop_at_first_failure=True)
+        verdict = judge(self._verifier, own, Sample(problem.id, 0, submission.source, SampleForm.PROGRAM))
+        return JudgedSubmission(problem.id, submission, verdict)
+
+    def _prepare(self, language: Language) -> str:
+        with self._lock:
+            if language not in self._missing:
+                missing = f"in {language.about.title}, which --verifier {self._verifier.name} does not judge"
+                if language in self._verifier.languages:
+                    try:
+                        self._verifier.prepare(frozenset({language}))
+                        missing = ""
+                    except ToolchainError as error:
+                        missing = f"in {language.about.title}: {error}"
+                self._missing[language] = missing
+            return self._missing[language]
