@@ -1,17 +1,38 @@
-"""halo-forge: how good is a language model at writing code, and did training make it better?"""
+"""halo-forge: how good is a language model at writing code, and did training make it better?
 
+`__all__` is the public interface (docs/python.md). Its names are imported at first use, so that the command line starts
+quickly.
+"""
+
+from importlib import import_module
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from halo_forge.judge import Judge as Judge
+    from halo_forge.api import compare, run, score
+    from halo_forge.comparison import Comparison, Leaderboard
+    from halo_forge.errors import HaloForgeError, UserError
+    from halo_forge.judge import Judge
+    from halo_forge.result import Result
 
 __version__ = "0.1.0"
 
+__all__ = ["Comparison", "HaloForgeError", "Judge", "Leaderboard", "Result", "UserError", "compare", "run", "score"]
+
+_MODULES = {
+    "Comparison": "comparison",
+    "HaloForgeError": "errors",
+    "Judge": "judge",
+    "Leaderboard": "comparison",
+    "Result": "result",
+    "UserError": "errors",
+}
+
 
 def __getattr__(name: str) -> object:
-    """Import the public interface at first use, so that the command line starts quickly."""
-    if name == "Judge":
-        from halo_forge.judge import Judge
+    if name not in __all__:
+        raise AttributeError(f"module 'halo_forge' has no attribute {name!r}")
+    return getattr(import_module(f"halo_forge.{_MODULES.get(name, 'api')}"), name)
 
-        return Judge
-    raise AttributeError(f"module 'halo_forge' has no attribute {name!r}")
+
+def __dir__() -> list[str]:
+    return [*__all__, "__version__"]

@@ -284,6 +284,22 @@ class Result(_Part):
         name = self.setting("model", "name")
         return name if isinstance(name, str) else None
 
+    def records(self) -> list[JSONObject]:
+        """One dict for each sample, with its verdict, read from the files beside the result. ``pandas`` takes the list.
+
+        Raises:
+            ResultFileError: those files are missing, or belong to a later run.
+        """
+        from halo_forge.results.records import records_of
+
+        return records_of(self)
+
+    def _repr_html_(self) -> str:
+        """The table that a notebook shows."""
+        from halo_forge.report.notebook import result_table
+
+        return result_table(self)
+
     def setting(self, *path: str) -> Any:
         """A setting of the run, for example ``setting("sandbox", "tier")``; ``None`` if the file does not have it."""
         value: Any = self.run

@@ -182,7 +182,7 @@ def test_without_a_sandbox_on_request(halo: CommandLine) -> None:
 
 
 @pytest.mark.parametrize("signal", ["SIGINT", "SIGTERM"])
-@pytest.mark.parametrize("module", ["typer", "rich.console", "halo_forge.runs.pipeline"])
+@pytest.mark.parametrize("module", ["typer", "rich.console", "halo_forge.problems.base"])
 def test_stopped_while_it_imports(module: str, signal: str) -> None:
     """Libraries in the middle of their imports would print a traceback for a `KeyboardInterrupt`."""
     code = f"""

@@ -178,7 +178,7 @@ def _setting(result: Result, path: tuple[str, ...]) -> Any:
         if not isinstance(value, dict) or step not in value:
             return _UNKNOWN
         value = value[step]
-    return value
+    return _UNKNOWN if value is None and path == _MAX_TOKENS else value  # a function's limit is its own
 
 
 def _object(value: Any) -> Mapping[str, Any]:

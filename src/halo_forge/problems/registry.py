@@ -13,14 +13,16 @@ Plug-ins register entry points in two groups:
 
 from __future__ import annotations
 
+import hashlib
 import itertools
 import os
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from importlib import metadata, resources
+from typing import Any
 
 from halo_forge import __version__
 from halo_forge.errors import ProblemFileError, UserError, quote
@@ -119,6 +121,17 @@ def load(name_or_path: str, selection: Selection = ALL) -> ProblemSet:
     if (of_plugin := _plugin_set(name_or_path)) is not None:
         return of_plugin.selected(selection)
     return _load_from_hub(name_or_path, selection) or _read_file(name_or_path, selection)
+
+
+def load_rows(given: Sequence[Mapping[str, Any]], selection: Selection = ALL) -> ProblemSet:
+    """The problems of rows in memory, which are read like the objects of a file.
+
+    The set is named after its first prompt, so that different sets get different result files, and a set can grow.
+    """
+    first = [row.get("prompt", row) for row in given[:1]]
+    name = f"problems-{hashlib.sha256(ascii(first).encode()).hexdigest()[:6]}"
+    records = (Record(number, dict(row), "item") for number, row in enumerate(given, 1))
+    return _build(name, "a list", records, Source("prompts", ProblemFileError, _columns()), selection)
 
 
 def _load_from_hub(name: str, selection: Selection) -> ProblemSet | None:

@@ -69,7 +69,7 @@ def next_steps(
         command = f"{program} benchmark report {shlex.quote(result_file)} --html report.html"
         yield "look at every sample", command
     most = max(result.pass_at_k, default=1)
-    if sampling is not None and sampling["temperature"] > 0 and most > result.run["samples"]:
+    if sampling is not None and sampling["temperature"] != 0 and most > result.run["samples"]:
         yield f"add samples for pass@{most}; those that are there stay", again({"--samples": str(most)})
     if result.run["problems"]["name"] == "demo":
         command = f"{program} benchmark run --model smollm2-135m --prompts humaneval --greedy"

@@ -182,6 +182,8 @@ def _identical_samples(run: _Run) -> Iterator[Caveat]:
     sampling, counts = run.result.setting("sampling"), run.result.problems or {}
     if not run.problems or sampling is None or sampling.get("top_k") == 1:
         return
+    if run.result.setting("model", "engine") == "function":  # whose temperature is not known
+        return
 
     def is_random(problem: Problem) -> bool:
         own = problem.sampling.temperature

@@ -11,6 +11,7 @@ import contextlib
 import ctypes
 import logging
 import os
+import queue
 import signal
 import subprocess
 import sys
@@ -18,7 +19,8 @@ import threading
 from multiprocessing.connection import Connection, Pipe
 
 from halo_forge import errors
-from halo_forge.errors import Cancelled, HaloForgeError, RunKilled
+from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError
+from halo_forge.models.function import ModelFunction
 from halo_forge.result import Result
 from halo_forge.runs.events import Event, Listener, Note
 from halo_forge.runs.spec import RunSpec
@@ -26,17 +28,19 @@ from halo_forge.runs.spec import RunSpec
 _POLL_S = 0.1  # how soon a cancelled run is told so
 _END_TIMEOUT_S = 10.0  # for the process to end after its last message
 _PR_SET_PDEATHSIG = 1
-_STOP = "stop"
+_Question = list[dict[str, str]]  # messages for the caller's function. It replies with a text; ``None`` stops the run
 
 
 def execute_in_child(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Result:
-    """Like `halo_forge.runs.execute.execute`. `listener` is called in the caller's thread.
+    """Like `halo_forge.runs.execute.execute`. `listener`, and a model that is a function, run in this thread.
 
-    A `KeyboardInterrupt` stops the run as `cancel` does, and is then raised again. A second one kills it.
+    What they raise, or a `KeyboardInterrupt`, stops the run as `cancel` does, and is then raised again. A second
+    `KeyboardInterrupt` kills the run.
 
     Raises:
         RunKilled: the process ended without a result. Finished work is kept.
     """
+    function = spec.model if callable(spec.model) else None
     connection, its_connection = Pipe()
     with connection:
         with its_connection:
@@ -49,15 +53,15 @@ def execute_in_child(spec: RunSpec, listener: Listener, cancel: threading.Event)
             )
         try:
             with contextlib.suppress(OSError):  # it has ended already, which is found out next
-                connection.send(spec)
-            end = _listen(connection, process, listener, cancel)
+                connection.send(spec if function is None else spec.model_copy(update={"model": None}))
+            end = _listen(connection, process, listener, function, cancel)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 process.wait(_END_TIMEOUT_S)
-        except KeyboardInterrupt:
+        except BaseException:
             stop = threading.Event()
             stop.set()
-            with contextlib.suppress(Exception):  # the interrupt may have torn a message
-                _listen(connection, process, listener, stop)
+            with contextlib.suppress(Exception):  # an interrupt may have torn a message
+                _listen(connection, process, listener, None, stop)
                 process.wait(_END_TIMEOUT_S)
             raise
         finally:
@@ -69,7 +73,11 @@ def execute_in_child(spec: RunSpec, listener: Listener, cancel: threading.Event)
 
 
 def _listen(
-    connection: Connection, process: subprocess.Popen[bytes], listener: Listener, cancel: threading.Event
+    connection: Connection,
+    process: subprocess.Popen[bytes],
+    listener: Listener,
+    function: ModelFunction | None,
+    cancel: threading.Event,
 ) -> Result | HaloForgeError | None:
     """Pass events on until the child's last message, and return that; ``None`` if it ends without one."""
     is_told = False
@@ -77,7 +85,7 @@ def _listen(
         if cancel.is_set() and not is_told:
             is_told = True
             with contextlib.suppress(OSError):
-                connection.send(_STOP)
+                connection.send(None)
         has_ended = process.poll() is not None  # a fork may hold its end of the pipe open, so there may be no EOF
         if not connection.poll(0 if has_ended else _POLL_S):
             if has_ended:
@@ -89,7 +97,15 @@ def _listen(
             return None
         if isinstance(message, Result | HaloForgeError):
             return message
-        listener(message)
+        if not isinstance(message, list):
+            listener(message)
+        elif function is not None and not is_told:
+            answer = function(message)
+            if not isinstance(answer, str):
+                kind = type(answer).__name__
+                raise UserError(f"the model's function returned a value of type {kind}; return the answer's text")
+            with contextlib.suppress(OSError):
+                connection.send(str(answer))
 
 
 def _killed(status: int) -> RunKilled:
@@ -109,8 +125,9 @@ class _Caller(logging.Handler):
         self.cancel = threading.Event()
         self._connection = connection
         self._sending = threading.Lock()
+        self._answers: queue.SimpleQueue[str | None] = queue.SimpleQueue()
 
-    def send(self, message: Event | Result | HaloForgeError) -> None:
+    def send(self, message: Event | _Question | Result | HaloForgeError) -> None:
         with self._sending, contextlib.suppress(OSError):  # the caller has ended
             self._connection.send(message)
 
@@ -119,9 +136,20 @@ class _Caller(logging.Handler):
 
     def receive_all(self) -> None:
         with contextlib.suppress(EOFError, OSError):
-            while self._connection.recv() != _STOP:
-                pass
+            while (answer := self._connection.recv()) is not None:
+                self._answers.put(answer)
+        self.stop()
+
+    def stop(self) -> None:
         self.cancel.set()
+        self._answers.put(None)
+
+    def ask(self, messages: _Question) -> str:
+        """The caller's function."""
+        self.send(messages)
+        if (answer := self._answers.get()) is None:
+            raise Cancelled("stopped")
+        return answer
 
 
 def _serve(descriptor: int, parent: int) -> None:
@@ -134,9 +162,11 @@ def _serve(descriptor: int, parent: int) -> None:
     connection = Connection(descriptor)
     spec = connection.recv()
     caller = _Caller(connection)
+    if spec.model is None and spec.samples_file is None:
+        spec = spec.model_copy(update={"model": caller.ask})
     logging.getLogger("halo_forge").addHandler(caller)
     for number in (signal.SIGINT, signal.SIGTERM):  # a scheduler sends them to every process of a job
-        signal.signal(number, lambda *_: caller.cancel.set())
+        signal.signal(number, lambda *_: caller.stop())
     threading.Thread(target=caller.receive_all, daemon=True).start()
     try:
         caller.send(execute(spec, caller.send, caller.cancel))

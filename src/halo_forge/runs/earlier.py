@@ -80,18 +80,18 @@ def _former_readings(problem: Problem) -> Iterator[Problem]:
 def _by_one_hash(files: RunFiles, described: JSONObject, problems: ProblemSet, spec: RunSpec) -> EarlierProblems:
     unknown = EarlierProblems(None, {}, are_corrected=False)
     count = described.get("count")
-    if type(count) is not int or count < 1:
+    if type(count) is not int or count < 1 or not isinstance(spec.prompts, str):
         return unknown
     candidates = [problems, problems.limited(count)]
     with contextlib.suppress(UserError):  # the file has changed since then
-        candidates.append(load_problems(str(spec.prompts), count))  # whichever of them were selected now
+        candidates.append(load_problems(spec.prompts, count))  # whichever of them were selected now
     candidates = [one for one in candidates if len(one.problems) == count]
     for one in candidates:
         if one.hash == described.get("hash"):
             return EarlierProblems(problem_hashes(one), {}, are_corrected=False)
     # One hash does not tell other tests from other prompts. So the file has to be older than the unfinished run, or
     # the user has to vouch for it.
-    is_trusted = spec.rejudge or (not files.result.exists() and _is_older(str(spec.prompts), files))
+    is_trusted = spec.rejudge or (not files.result.exists() and _is_older(spec.prompts, files))
     for one in candidates:
         former_ids = {now: then for then, now in one.earlier_ids.items()}
         then = [replace(problem, id=former_ids.get(problem.id, problem.id)) for problem in one.problems]

@@ -6,10 +6,12 @@ Every mistake becomes a `UserError` that names the option. pydantic passes it on
 from __future__ import annotations
 
 import json
+import math
 import os
 import re
 import shlex
 from collections.abc import Callable, Iterable, Mapping
+from datetime import date
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple, Self
@@ -115,6 +117,35 @@ def typed_path(value: object) -> object:
 
 
 PathName = Annotated[str | Path, BeforeValidator(typed_path)]
+
+
+def path_or_rows(value: Any) -> Any:
+    """A path as it is, or the rows of a list, a data set or a data frame as plain JSON, without their empty cells."""
+    if isinstance(value, str | os.PathLike):
+        return value
+    if hasattr(value, "iloc"):  # iterating over a data frame gives the names of its columns
+        value = value.to_dict("records")
+    if isinstance(value, Mapping) or not isinstance(value, Iterable):
+        raise UserError(f"--prompts is a {type(value).__name__}; give a name, a file, or a list of dicts")
+    return tuple(_row(number, row) for number, row in enumerate(value, 1))
+
+
+def _row(number: int, row: object) -> Any:
+    if not isinstance(row, Mapping):
+        raise UserError(f"--prompts: item {number} is a {type(row).__name__}; give a dict, with a 'prompt'")
+    filled = {key: one for key, one in row.items() if not (one is None or (isinstance(one, float) and math.isnan(one)))}
+    try:
+        return json.loads(json.dumps(filled, default=_as_json_value))
+    except (TypeError, ValueError, RecursionError) as error:
+        raise UserError(f"--prompts: item {number} cannot be written as JSON: {error}") from None
+
+
+def _as_json_value(value: Any) -> object:
+    if hasattr(value, "tolist"):  # of numpy
+        return value.tolist()
+    if isinstance(value, date):
+        return value.isoformat()
+    raise TypeError(f"it has a value of type {type(value).__name__}")
 
 
 def several(value: object) -> Any:

@@ -13,8 +13,9 @@ from halo_forge.errors import UserError
 from halo_forge.models import gguf
 from halo_forge.models.base import Sampler, omitted_settings, runs_on_this_cpu
 from halo_forge.models.defaults import described, with_model_sampling
+from halo_forge.models.function import ITS_OWN_SETTINGS, FunctionSampler, ModelFunction
 from halo_forge.models.prompting import longest_answer, longest_prompt
-from halo_forge.models.registry import EngineRequest, find_model, open_sampler
+from halo_forge.models.registry import EngineRequest, ModelSource, find_model, open_sampler
 from halo_forge.runs import identity
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.early_warning import warning_of_cut_thinking
@@ -42,14 +43,12 @@ class FromModel:
 
     output: Path
     _sampler: Sampler
-    _size: int | None
+    _size: int | None = None
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
         self._spec, self._chosen, self._listener, self._cancel = spec, chosen, listener, cancel
-        self._source = find_model(str(spec.model), spec.engine)
-        if spec.model_name is not None:
-            self._source = replace(self._source, name=spec.model_name)
+        self._model = spec.model if callable(spec.model) else find_model(str(spec.model), spec.engine)
         self._check_own_settings()
         self._sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.problems, listener))
         problems = chosen.problems.problems
@@ -74,8 +73,22 @@ class FromModel:
     @contextlib.contextmanager
     def open(self) -> Iterator[None]:
         """Load the model, and free it when the context ends."""
+        model = self._model
+        sampler = self._open_engine(model) if isinstance(model, ModelSource) else self._open_function(model)
+        with contextlib.closing(sampler) as self._sampler:
+            self.output = result_file(self._spec.output, self._chosen.run_name(sampler.info.name))
+            yield
+
+    def _open_function(self, function: ModelFunction) -> Sampler:
+        unknown = tuple(name for name in ITS_OWN_SETTINGS if name not in self._spec.chosen_sampling())  # if greedy
+        self._sampling = replace(self._sampling, left_to_server=unknown)
+        return FunctionSampler(function, self._sampling, self._spec.model_name or "function")
+
+    def _open_engine(self, source: ModelSource) -> Sampler:
         spec, problems = self._spec, self._chosen.problems.problems
-        source = fetched(self._source, self._listener, self._cancel)
+        if spec.model_name is not None:
+            source = replace(source, name=spec.model_name)
+        source = fetched(source, self._listener, self._cancel)
         if spec.sampling == "model":
             self._sampling = with_model_sampling(source, self._sampling, spec.chosen_sampling())
             self._listener(Note(described(self._sampling)))
@@ -83,15 +96,14 @@ class FromModel:
         request = EngineRequest(
             source, self._sampling, prompt, answer, spec.concurrency, spec.engine_option, spec.chosen_sampling()
         )
-        with contextlib.closing(open_sampler(request)) as self._sampler:
-            info = self._sampler.info
-            # An engine may have unpacked a GGUF file, but the size that counts is that of the user's file.
-            is_gguf = source.path is not None and source.path.suffix == ".gguf" and source.path.is_file()
-            self._size = gguf.file_size(source.path) if source.path is not None and is_gguf else info.size_bytes
-            why = f"{source.engine} could not" if info.engine == source.otherwise else source.why or "asked for"
-            self._listener(Note(f"engine {info.engine} ({info.engine_version}): {why}"))
-            self.output = result_file(spec.output, self._chosen.run_name(info.name))
-            yield
+        sampler = open_sampler(request)
+        info = sampler.info
+        # An engine may have unpacked a GGUF file, but the size that counts is that of the user's file.
+        is_gguf = source.path is not None and source.path.suffix == ".gguf" and source.path.is_file()
+        self._size = gguf.file_size(source.path) if source.path is not None and is_gguf else info.size_bytes
+        why = f"{source.engine} could not" if info.engine == source.otherwise else source.why or "asked for"
+        self._listener(Note(f"engine {info.engine} ({info.engine_version}): {why}"))
+        return sampler
 
     def settings(self) -> JSONObject:
         """The part of the run's identity that decides its texts."""

@@ -13,6 +13,8 @@ from halo_forge.models.built_in import MODELS, BuiltInModel, cached, fetch
 from halo_forge.models.registry import ModelSource
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.files import Source, open_file, read_text
+from halo_forge.problems.registry import load_rows
+from halo_forge.problems.selection import Selection
 from halo_forge.runs.events import Listener, Note, Waiting, waiting
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.outputs import safe_name
@@ -44,13 +46,17 @@ class ChosenProblems:
 def choose_problems(spec: RunSpec) -> ChosenProblems:
     """The problems that `spec` selects of its set."""
     only = None if spec.only is None else _ids(str(spec.only))
-    problems = load_problems(
-        str(spec.prompts), spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only
-    )
+    if isinstance(spec.prompts, str | Path):
+        problems = load_problems(
+            str(spec.prompts), spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only
+        )
+    else:
+        problems = load_rows(spec.prompts, Selection.of(spec.limit, spec.since, spec.until, spec.shuffle))
+        problems = problems if only is None else problems.only(only)
     chosen = ChosenProblems(problems, None, {})
     if spec.shard is not None:
-        shard = Shard.parse(spec.shard)
-        settings = {"number": shard.number, "count": shard.parts, "prompts": spec.prompts, "hash": problems.hash}
+        shard, where = Shard.parse(spec.shard), spec.prompts if isinstance(spec.prompts, str) else problems.name
+        settings = {"number": shard.number, "count": shard.parts, "prompts": where, "hash": problems.hash}
         if spec.shuffle is not None:
             settings["shuffle"] = spec.shuffle
         chosen = ChosenProblems(problems.shard(*shard), shard, {"shard": settings})

@@ -19,6 +19,7 @@ from pydantic import model_validator
 from halo_forge.errors import UserError
 from halo_forge.judge.client import default_workers
 from halo_forge.models.base import ReasoningEffort, SamplingSettings
+from halo_forge.models.function import ModelFunction
 from halo_forge.protocols import find_protocol
 from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.runs.fields import (
@@ -36,6 +37,7 @@ from halo_forge.runs.fields import (
     parse_metrics,
     parse_request_fields,
     parsed_by,
+    path_or_rows,
     several,
 )
 from halo_forge.types import Limits, Prices, PromptStyle
@@ -203,19 +205,27 @@ class RunSpec(RunSettings):
         UserError: a setting is unknown or out of range, or contradicts another.
     """
 
-    prompts: PathName
-    model: PathName | None = None
+    prompts: Annotated[PathName | Sequence[Mapping[str, Any]], parsed_by(path_or_rows)]
+    model: PathName | ModelFunction | None = None
     samples_file: PathName | None = None
 
     @model_validator(mode="after")
     def _one_source(self) -> Self:
         if self.samples_file is None:
             self._check_samples_each()
+            if callable(self.model):
+                self._check_function()
             return self
         for name in self.given():
             if name not in (*ScoreSettings.model_fields, "prompts", "samples_file"):
                 raise UserError(f"{option(name)} is for sampling from a model, and these samples exist; leave it out")
         return self
+
+    def _check_function(self) -> None:
+        of_engines = ("protocol", "sampling", "engine", "engine_option", "concurrency", *self._given_sampling())
+        for name in self.given():
+            if name in of_engines and name != "system_prompt":
+                raise UserError(f"{option(name)} cannot be applied to a model that is a function; leave it out")
 
     def _check_samples_each(self) -> None:
         if self.model is None:

@@ -1,0 +1,182 @@
+"""The commands as functions, for notebooks and scripts (docs/python.md). `halo_forge` exports them.
+
+Each function makes a spec of its arguments and executes it in a child process, so the caller's process stays as it is.
+"""
+
+from __future__ import annotations
+
+import inspect
+import os
+import re
+import secrets
+import threading
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, get_args
+
+from halo_forge.errors import UserError
+from halo_forge.models.function import ModelFunction
+from halo_forge.report.notebook import open_display
+from halo_forge.result import Result
+from halo_forge.runs.child import execute_in_child
+from halo_forge.runs.events import Event, Listener, Note
+from halo_forge.runs.fields import PathName, ks_as_given, parse_metrics
+from halo_forge.runs.spec import RunSettings, RunSpec, ScoreSettings
+
+if TYPE_CHECKING:
+    from halo_forge.comparison import Comparison, Leaderboard
+
+PathLike = str | os.PathLike[str]
+Prompts = PathLike | Iterable[Mapping[str, Any]]
+_Keywords = ParamSpec("_Keywords")
+
+
+class _Run(Protocol[_Keywords]):
+    def __call__(
+        self, model: PathLike | ModelFunction, prompts: Prompts, *_: _Keywords.args, **settings: _Keywords.kwargs
+    ) -> Result: ...
+
+
+class _Score(Protocol[_Keywords]):
+    def __call__(
+        self, samples: PathLike, prompts: Prompts, *_: _Keywords.args, **settings: _Keywords.kwargs
+    ) -> Result: ...
+
+
+def _like_run(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Result]], _Run[_Keywords]]:
+    """Give a function the fields of `settings` as its keywords, for type checkers and editors."""
+    return lambda function: _with_keywords(function, settings)
+
+
+def _like_score(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Result]], _Score[_Keywords]]:
+    """See `_like_run`."""
+    return lambda function: _with_keywords(function, settings)
+
+
+def _with_keywords(function: Callable[..., Result], settings: Any) -> Callable[..., Result]:
+    """The same at run time, where `help` and notebooks look."""
+    signature = inspect.signature(function)
+    *own, _ = signature.parameters.values()
+    keywords = (
+        inspect.Parameter(
+            name, inspect.Parameter.KEYWORD_ONLY, default=field.default, annotation=_plain(field.annotation)
+        )
+        for name, field in settings.model_fields.items()
+    )
+    function.__signature__ = signature.replace(parameters=[*own, *keywords])  # type: ignore[attr-defined]
+    return function
+
+
+def _plain(kind: Any) -> Any:
+    """A field's type, without the validators that `PathName` has inside."""
+    return PathLike | None if PathName in get_args(kind) else kind
+
+
+@_like_run(RunSettings)
+def run(model: PathLike | ModelFunction, prompts: Prompts, **settings: Any) -> Result:
+    """Measure a model: sample programs, judge them, and write the result. A run that was begun before is resumed.
+
+    The keywords are the options of ``halo-forge benchmark run``, with ``_`` for ``-``.
+
+    Args:
+        model: what ``--model`` takes, or a function from chat messages to a text. The function is called in this
+            thread. Its run can only be resumed if `model_name` names it.
+        prompts: the name or the file of a problem set, or its problems as dicts.
+
+    Returns:
+        the result. If generating or judging failed on the way, its `missing` or `unscored` is above 0.
+
+    Raises:
+        UserError: a mistake in the arguments or their files.
+    """
+    if callable(model) and settings.get("model_name") is None:
+        # Nothing shows whether it is the function of an earlier call, so it must not get that one's samples.
+        name = getattr(model, "__name__", type(model).__name__).strip("<>")
+        settings["model_name"] = f"{name}-{secrets.token_hex(3)}"
+    return _execute(model=model, prompts=prompts, **settings)
+
+
+@_like_score(ScoreSettings)
+def score(samples: PathLike, prompts: Prompts, **settings: Any) -> Result:
+    """Judge the samples in a file or folder, and write the result.
+
+    The keywords are the options of ``halo-forge benchmark score``. See `run` for the rest.
+    """
+    return _execute(samples_file=samples, prompts=prompts, **settings)
+
+
+def compare(
+    *results: Result | PathLike | Sequence[Result | PathLike],
+    baseline: Result | PathLike | None = None,
+    k: int | Sequence[int] = 1,
+    metrics: Sequence[str] = (),
+    force: bool = False,
+    require: Literal["no-worse", "better", "equivalent"] | None = None,
+    margin: float | None = None,
+) -> Comparison | Leaderboard:
+    """Say which result is better, and whether the difference is real, as ``halo-forge benchmark compare`` does.
+
+    Results on several benchmarks give a table of models by benchmarks.
+
+    Args:
+        results: results, their files or folders of them; the first is the baseline, unless `baseline` names another.
+        k: report pass@k for these k. The verdict is on the first.
+        force: compare results that are not comparable; the comparison then says so.
+        require: what the others have to be against the baseline, within `margin` points; see the comparison's `gate`.
+
+    Raises:
+        UserError: there are fewer than two results, or they are not comparable.
+    """
+    from halo_forge import comparison  # takes scipy, which a run's caller does not need
+
+    sources = [one for given in results for one in (given if isinstance(given, list | tuple) else [given])]
+    for source in sources:
+        if not isinstance(source, Result | str | os.PathLike):
+            raise UserError(f"a {type(source).__name__} is no result; give what run or score returned, or its file")
+    with _errors_about_keywords():
+        ks, further = ks_as_given(k), parse_metrics(metrics)
+        return comparison.compare(
+            sources, baseline=baseline, ks=ks, metrics=further, force=force, require=require, margin=margin
+        )
+
+
+def _execute(**fields: Any) -> Result:
+    with _errors_about_keywords(), _listening() as listener:
+        spec = RunSpec(**{name: value for name, value in fields.items() if value is not None})
+        return execute_in_child(spec, listener, threading.Event())
+
+
+@contextmanager
+def _listening() -> Iterator[Listener]:
+    with open_display() as display:
+
+        def listen(event: Event) -> None:
+            display(replace(event, text=_about_keywords(event.text)) if isinstance(event, Note) else event)
+
+        yield listen
+
+
+@contextmanager
+def _errors_about_keywords() -> Iterator[None]:
+    try:
+        yield
+    except UserError as error:
+        error.args = (_about_keywords(str(error)),)
+        raise
+
+
+_OPTION = re.compile(r"(?<![\w/-])--([a-z-]+)")
+
+
+def _about_keywords(message: str) -> str:
+    """A message with keywords in the place of options: ``top_p`` for ``--top-p``, ``fresh=True`` for ``--fresh``."""
+
+    def keyword(found: re.Match[str]) -> str:
+        name = found[1].replace("-", "_")
+        field = RunSpec.model_fields.get(name)
+        if name == "force" or (field is not None and field.default is False):
+            return f"{name}=True"
+        return name if field is not None or name in ("baseline", "require", "margin") else found[0]
+
+    return _OPTION.sub(keyword, message)

@@ -1,0 +1,38 @@
+"""A Python function as a model: it gets the messages of a chat, and returns the answer.
+
+How it samples is its own business, so the result's temperature, top-p, token limit and seed are ``null``.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable, Iterator
+
+from halo_forge import __version__
+from halo_forge.models.base import GenerationRequest, ModelInfo, SamplingSettings
+from halo_forge.models.prompting import chat_messages
+from halo_forge.types import Sample
+
+ModelFunction = Callable[[list[dict[str, str]]], str]
+"""Messages, each with ``role`` and ``content`` -> the answer"""
+
+ITS_OWN_SETTINGS = ("temperature", "top_p", "max_tokens", "seed")
+
+
+class FunctionSampler:
+    """Calls the function for one sample after another."""
+
+    def __init__(self, function: ModelFunction, settings: SamplingSettings, name: str) -> None:
+        self.info = ModelInfo(name, name, "function", __version__, deterministic=False)
+        self._function = function
+        self._settings = settings
+
+    def generate(self, requests: Iterable[GenerationRequest], cancel: threading.Event) -> Iterator[Sample]:
+        for request in requests:
+            for index in range(request.first_index, request.first_index + request.count):
+                if cancel.is_set():
+                    return
+                yield Sample(request.problem.id, index, self._function(chat_messages(request.problem, self._settings)))
+
+    def close(self) -> None:
+        """Do nothing: there are no resources to free."""

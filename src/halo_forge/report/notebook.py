@@ -1,0 +1,82 @@
+"""What a notebook shows: the progress of a run in one line that changes, and a result as a table."""
+
+from __future__ import annotations
+
+import sys
+from html import escape
+from typing import Any
+
+from halo_forge.report.console import TextConsole
+from halo_forge.report.progress import Display, line_of
+from halo_forge.report.terminal import format_interval, format_percent, pluralise
+from halo_forge.result import Result
+from halo_forge.results.caveats import caveats_of
+from halo_forge.runs.events import Done, Event, Finished, Note, Progress, Waiting
+
+
+def open_display() -> Display:
+    """The display for the place where Python runs: a notebook, or else standard error. It shows a result's caveats."""
+    ipython = sys.modules.get("IPython")
+    in_notebook = ipython is not None and hasattr(ipython.get_ipython(), "kernel")
+    return (_NotebookDisplay if in_notebook else _ScriptDisplay)(TextConsole(stderr=True))
+
+
+class _ScriptDisplay(Display):
+    """The caller may never print more of a result than a number, so what qualifies that is said here."""
+
+    def __call__(self, event: Event) -> None:
+        if not isinstance(event, Finished):
+            super().__call__(event)
+            return
+        for caveat in caveats_of(event.result):
+            self(Note(f"WARNING: {caveat}", alarming=True))
+        self(Note(f"result   {event.result.path}"))
+
+
+class _NotebookDisplay(_ScriptDisplay):
+    """Needs no widgets: IPython can replace an output that it has shown."""
+
+    _shown: Any = None  # the handle of that output, until it is done
+    _line = ""
+
+    def __call__(self, event: Event) -> None:
+        match event:
+            case Note(text):
+                sys.stdout.write(f"{text}\n")
+                sys.stdout.flush()
+            case Waiting(title, done, total):
+                self._show(title, done, total)
+            case Progress():
+                self._show(line_of(event), event.judged, event.total)
+            case Done():
+                self._shown = None
+            case _:
+                super().__call__(event)
+
+    def _show(self, line: str, done: int, total: int | None) -> None:
+        bar = "" if total is None else f'<progress value="{done}" max="{total}"></progress> '
+        content = {"text/plain": line, "text/html": bar + escape(line)}
+        if self._shown is None:
+            self._shown = sys.modules["IPython.display"].display(content, raw=True, display_id=True)
+        elif content["text/html"] != self._line:
+            self._shown.update(content, raw=True)
+        self._line = content["text/html"]
+
+
+def result_table(result: Result) -> str:
+    """The rates of a result with their intervals, and its caveats, as HTML."""
+    title = escape(result.model or result.name)
+    if (problems := result.setting("problems", "name")) is not None:
+        title += f" on {escape(str(problems))}"
+    if result.total is not None:
+        title += f": {pluralise(result.total, 'problem')}, {pluralise(result.samples.total, 'sample')}"
+    rows = "".join(
+        f"<tr><th>{escape(name.replace('_', ' '))}</th><td>{format_percent(rate)}</td>"
+        f"<td>{format_interval(rate)}</td></tr>"
+        for name, rate in result.rates.items()
+        if rate.value is not None and name != "pass_rate"
+    )
+    head = "<thead><tr><th></th><th>value</th><th>95% interval</th></tr></thead>"
+    caveats = "".join(f"<p><b>Warning:</b> {escape(str(caveat))}</p>" for caveat in caveats_of(result))
+    content = f"<p><b>{title}</b></p><table>{head}<tbody>{rows}</tbody></table>{caveats}"
+    return f'<div class="tex2jax_ignore mathjax_ignore">{content}</div>'  # a $ in a name begins no formula

@@ -1,0 +1,45 @@
+"""The samples of a result as flat records, for pandas and the like."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import fields
+from enum import Enum
+from pathlib import Path
+
+from halo_forge.errors import ResultFileError, quote_path
+from halo_forge.result import Result
+from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
+from halo_forge.store.lines import decode_line, read_lines
+from halo_forge.types import JSONObject, Outcome
+
+_LEFT_OUT = ("token_ids", "program")  # of no use in a table, and the first is most of its size
+
+
+def records_of(result: Result) -> list[JSONObject]:
+    """See `Result.records`."""
+    files = RunFiles.of(Path(result.path or "result"))
+    if not (result.path and files.samples.exists() and files.problems.exists()):
+        raise ResultFileError(f"the samples of {quote_path(result.path)} are not beside it; copy all files of the run")
+    problems = {line["id"]: line for line in map(decode_line, read_lines(files.problems))}
+    places = {name: place for place, name in enumerate(problems)}
+    judged = Scope(problems, result.setting("samples")).of(read_samples_file(files.samples))
+    records = [_record(one, problems[one.sample.problem_id]) for one in judged]
+    found = Counter((record["problem_id"], record["passed"]) for record in records)
+    counts = (result.problems or {}).items()
+    if any((found[name, True], found[name, False]) != (count.c, count.n - count.c) for name, count in counts):
+        raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
+    return sorted(records, key=lambda record: (places[record["problem_id"]], record["index"]))
+
+
+def _record(judged: JudgedSample, problem: JSONObject) -> JSONObject:
+    sample, verdict = judged.sample, judged.verdict
+    values = {field.name: getattr(part, field.name) for part in (sample, verdict) for field in fields(part)}
+    return {
+        "problem_id": sample.problem_id,
+        "index": sample.index,
+        "passed": None if verdict.outcome is Outcome.JUDGE_ERROR else verdict.passed,
+        "outcome": verdict.outcome.value,
+        **{name: problem.get(name) for name in ("language", "category", "difficulty")},
+        **{name: one.value if isinstance(one, Enum) else one for name, one in values.items() if name not in _LEFT_OUT},
+    }
