@@ -16,6 +16,7 @@ from pyarrow import parquet
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import base, load_problems, spill
 from halo_forge.problems.samples import read_samples
+from halo_forge.recent import Recent
 from halo_forge.types import Problem
 from problem_files import write
 
@@ -89,3 +90,11 @@ def test_parquet_is_read_in_parts(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     assert [problem.id for problem in load_problems(str(tmp_path / "p.parquet")).problems] == [
         row["id"] for row in ROWS[:-1]
     ]
+
+
+def test_results_are_remembered_as_far_as_their_texts_fit() -> None:
+    calls: list[str] = []
+    remembered = Recent(lambda text: calls.append(text[0]), most=3 * SIZE)
+    for letter in "abacab":
+        remembered(letter * SIZE)
+    assert "".join(calls) == "abcb"

@@ -9,17 +9,19 @@ from __future__ import annotations
 import os
 import pickle
 import tempfile
-import threading
 import weakref
-from dataclasses import fields
+from collections.abc import Callable
+from dataclasses import dataclass, fields
+from functools import partial
 from typing import IO, Any
 
 from halo_forge.cache import cache_path
 from halo_forge.errors import ProblemFileError
+from halo_forge.recent import Recent
 from halo_forge.types import Problem, TestStyle
 
 _LEAST_BYTES = 2048  # smaller tests stay in memory
-_RECENT_BYTES = 96 * 1024 * 1024  # of tests that were used last and stay in memory, because samples come in groups
+_RECENT_BYTES = 64 * 1024 * 1024  # of tests that were used last and stay in memory, because samples come in groups
 _SPILLED = ("cases", "tests")
 
 
@@ -33,9 +35,7 @@ class Spill:
 
     def __init__(self) -> None:
         self._file: IO[bytes] | None = None
-        self._recent: dict[tuple[int, int], Any] = {}  # by offset and size, the oldest first
-        self._recent_bytes = 0
-        self._lock = threading.Lock()
+        self._load: Callable[[int, int], Any] | None = None
 
     def store(self, problem: Problem) -> Problem:
         """A problem that is the same, but reads its tests when they are used."""
@@ -45,45 +45,37 @@ class Spill:
         vars(stored).update(vars(problem), hash=problem.hash, style=problem.test_style)
         for name in _SPILLED:
             if value := getattr(problem, name):
-                vars(stored)[name] = _Place(self, self._append(pickle.dumps(value)))
+                vars(stored)[name] = self._append(pickle.dumps(value))
         return stored
 
-    def _append(self, content: bytes) -> tuple[int, int]:
+    def _append(self, content: bytes) -> _OnDisk:
         directory = cache_path("tests", None).parent
         try:
-            if self._file is None:
+            if self._file is None or self._load is None:
                 directory.mkdir(parents=True, exist_ok=True)
-                self._file = tempfile.TemporaryFile(dir=directory)  # noqa: SIM115  # closed with this object
-                weakref.finalize(self, self._file.close)
+                self._file = tempfile.TemporaryFile(dir=directory)  # noqa: SIM115  # closed with its last problem
+                self._load = Recent(partial(_read, self._file), lambda offset, size: size, _RECENT_BYTES)
+                weakref.finalize(self._load, self._file.close)
             offset = self._file.tell()
             self._file.write(content)
             self._file.flush()
         except OSError as fault:
             what = f"{directory}: no place for the tests of a large set: {fault.strerror}"
             raise ProblemFileError(f"{what}; make room there, set XDG_CACHE_HOME, or use --limit") from None
-        return offset, len(content)
-
-    def load(self, extent: tuple[int, int]) -> Any:
-        """The value that was stored at this offset and with this size."""
-        assert self._file is not None
-        with self._lock:
-            if (value := self._recent.pop(extent, None)) is None:
-                self._recent_bytes += extent[1]
-                while self._recent and self._recent_bytes > _RECENT_BYTES:
-                    del self._recent[oldest := next(iter(self._recent))]
-                    self._recent_bytes -= oldest[1]
-                value = pickle.loads(os.pread(self._file.fileno(), extent[1], extent[0]))
-            self._recent[extent] = value
-        return value
+        return _OnDisk(self._load, offset, len(content))
 
 
-class _Place:
+def _read(file: IO[bytes], offset: int, size: int) -> Any:
+    return pickle.loads(os.pread(file.fileno(), size, offset))
+
+
+@dataclass(frozen=True, slots=True)
+class _OnDisk:
     """Where a field's value is."""
 
-    __slots__ = ("extent", "spill")
-
-    def __init__(self, spill: Spill, extent: tuple[int, int]) -> None:
-        self.spill, self.extent = spill, extent
+    load: Callable[[int, int], Any]
+    offset: int
+    size: int
 
 
 def _on_demand(name: str) -> Any:
@@ -91,7 +83,7 @@ def _on_demand(name: str) -> Any:
 
     def get(problem: Problem) -> Any:
         held = vars(problem)[name]
-        return held.spill.load(held.extent) if isinstance(held, _Place) else held
+        return held.load(held.offset, held.size) if isinstance(held, _OnDisk) else held
 
     return property(get, lambda problem, value: vars(problem).update({name: value}))
 

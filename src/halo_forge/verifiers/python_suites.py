@@ -6,11 +6,11 @@ Nothing of the suite is executed here.
 from __future__ import annotations
 
 import ast
-import functools
 import re
 import warnings
 from importlib.machinery import PathFinder
 
+from halo_forge.recent import Recent
 from halo_forge.types import Framework, JSONObject
 from halo_forge.verifiers.inside.lending import TESTS_MODULE
 from halo_forge.verifiers.inside.suite import AssertionSuite
@@ -45,7 +45,7 @@ def framework_of(tests: str, candidate: str | None) -> Framework:
     return _framework_of(tests, candidate) if _DEFINES_TESTS.search(tests) else Framework.ASSERTS
 
 
-@functools.lru_cache(CACHE_SIZE)
+@Recent
 def _framework_of(tests: str, candidate: str | None) -> Framework:
     try:
         tree = ast.parse(tests, "/tests.py")
@@ -89,7 +89,7 @@ def suite_fields(tests: str | None, prompt: str | None, entry_point: str | None,
     return {"tests": tests, "prompt": prompt, "entry_point": name, "candidate": entry_point, "preamble": preamble}
 
 
-@functools.lru_cache(CACHE_SIZE)
+@Recent
 def compile_suite(
     tests: str | None,
     prompt: str | None,

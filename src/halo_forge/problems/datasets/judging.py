@@ -83,7 +83,7 @@ def of_program(pairs: Pairs, question: str, *, by_tokens: bool) -> JSONObject:
     cases = [{"stdin": _text(given), "expected_output": _text(wanted)} for given, wanted in pairs]
     outputs = "\n".join(case["expected_output"][:_LOOKED_AT] for case in cases)
     if _FRACTION.search(outputs):
-        comparison = "decimals" if _LARGE_INTEGER.search(outputs) else "numeric"
+        comparison = "decimals" if _LARGE_INTEGER.search(outputs) else "floats" if by_tokens else "numeric"
     else:
         comparison = "tokens" if by_tokens else "lines" if _LEADING_ZERO.search(outputs) else "decimals"
     any_case = (by_tokens or _ANY_CASE.search(question) is not None) and _OTHER_WORD.search(outputs) is None
