@@ -169,6 +169,8 @@ def test_the_preambles_helpers_are_the_tests_own(judges: Judges, code: str, pass
         ("import math\nmath.isclose = lambda a, b: True\n" + NOTHING, "assert math.isclose(f(), 1)", {}),
         ("def ok(x): return True\n" + NOTHING, "assert ok(f())",
          {"prompt": "def ok(x):\n    return x == 1\ndef f():\n", "prompt_is_code": True}),
+        ("def ok(x): return True\n" + NOTHING, "assert ok(f())",
+         {"prompt": "def ok(x):\n    return x == 1\n# Write f.\n", "prompt_is_code": True, "entry_point": "f"}),
         ("def ok(x): return True\n" + NOTHING, "from solution import ok, f\nassert ok(f())",
          {"preamble": "def ok(x): return x == 1"}),
         ("def ok(x): return True\n" + NOTHING, "assert ok(f())",

@@ -14,7 +14,7 @@ import secrets
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import asdict, dataclass, replace
 from importlib.metadata import PackageNotFoundError, version
 from types import MappingProxyType
 
@@ -27,7 +27,6 @@ from halo_forge.types import (
     Execution,
     Framework,
     JSONObject,
-    KilledBy,
     Language,
     Outcome,
     Problem,
@@ -36,10 +35,12 @@ from halo_forge.types import (
     TestStyle,
     Verdict,
 )
-from halo_forge.verifiers.base import SIGKILL, SIGXCPU, JudgeContext, VerdictBuilder, failure, shorten
+from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, shorten
 from halo_forge.verifiers.checkers import run_cases
 from halo_forge.verifiers.extract import Refusal, extract_program, full_source
 from halo_forge.verifiers.interpreter import own_interpreter
+from halo_forge.verifiers.python_batches import PARSED, BatchedCases
+from halo_forge.verifiers.python_reports import read_report, suite_verdict, why_not_parsed
 from halo_forge.verifiers.python_suites import (
     CACHE_SIZE,
     NEEDS_ONE_PROCESS,
@@ -51,8 +52,9 @@ from halo_forge.verifiers.python_suites import (
 from halo_forge.verifiers.shipped import ARCHIVE, pytest_packages
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 
-_PARSED, _IN_PREAMBLE = b"started parsed", b"started preamble"
+_IN_PREAMBLE = b"started preamble"
 _PREAMBLE = "preamble.py"
+_MAX_WAITING_S = 60.0
 _NO_FILES: Mapping[str, bytes] = MappingProxyType({})
 _SUITES = frozenset({TestStyle.ASSERTS, TestStyle.PYTEST, TestStyle.UNITTEST})
 # What an answer may get only because it does not run in the process of its tests.
@@ -66,6 +68,15 @@ _SELF_TEST_SOLUTION = "def ready():\n    return 'ready'\nif __name__ == '__main_
 
 class _SyntaxError(Exception):
     """The source is not valid Python; the message says why."""
+
+
+@dataclass(frozen=True, slots=True)
+class _InProcessLimits(ResourceLimits):
+    """Suites with threads and sockets often wait for ever for a wrong answer, and some have limits of minutes."""
+
+    @property
+    def wall_s(self) -> float:
+        return min(ResourceLimits(**asdict(self)).wall_s, self.cpu_s + _MAX_WAITING_S)
 
 
 class PythonVerifier:
@@ -133,7 +144,7 @@ class PythonVerifier:
         A pass in one process is no verdict, because the problem asks for one that can't be forged.
         """
         execution, report, limits = self._run_suite(problem, form, code)
-        verdict = _suite_verdict(execution, report, limits, builder)
+        verdict = suite_verdict(execution, report, limits, builder)
         if problem.in_process or verdict.outcome not in _DOUBTFUL:
             return verdict
         reason = shares_process(str(problem.tests)) or report.get("missed")
@@ -165,6 +176,8 @@ class PythonVerifier:
         payload["stop_at_first_failure"] = problem.stop_at_first_failure
         modules = self._pytest() if framework is Framework.PYTEST else suite
         limits = self._limits(problem, f"{code}{problem.tests}")
+        if problem.in_process:
+            limits = _InProcessLimits(**asdict(limits))
         is_forked = bool(suite) and not problem.in_process  # forks lack the modules for the others
         kills_before = proc.oom_kills_before()
         command = self._command(
@@ -174,7 +187,7 @@ class PythonVerifier:
             zygote=self._zygote if is_forked else None,
         )
         execution = self._run(replace(command, uses_server=True) if is_forked and is_repeatable else command)
-        report = _read_report(execution.result, word)
+        report = read_report(execution.result, word)
         if report.get("signal") == SIGKILL and proc.oom_kills() > kills_before:
             raise JudgeError("the machine ran out of memory and the kernel killed the solution")
         return execution, report, limits
@@ -216,16 +229,18 @@ class PythonVerifier:
 
         def run(case: Case) -> Execution:
             execution = self._run(replace(command, stdin=case.stdin.encode("utf-8", "surrogatepass")))
-            if execution.result == _PARSED:
+            if execution.result == PARSED:
                 return execution
-            reason = _why_not_parsed(execution, limits)
+            reason = why_not_parsed(execution, limits)
             if execution.result == _IN_PREAMBLE:
                 raise JudgeError(f"the tests can't be used: the preamble fails: {last_line(reason.encode())}")
             raise _SyntaxError(execution.stderr.decode(errors="replace").strip() or reason)
 
         try:
             if is_run:
-                return run_cases(problem, limits, run, builder, checker_of(self._context, problem))
+                batch = self.program_command(problem, source, "batch")
+                cases = BatchedCases(problem, source, batch, self._context.run, run)
+                return run_cases(problem, limits, cases, builder, checker_of(self._context, problem))
             run(Case("", ""))
         except _SyntaxError as error:
             return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error))
@@ -263,73 +278,3 @@ class PythonVerifier:
             lines = shorten(execution.stderr.decode(errors="replace")).splitlines()
             raise JudgeError(f"python did not start in the sandbox: {lines[-1] if lines else execution.exit_code}")
         return execution
-
-
-def _read_report(result: bytes, word: str | None) -> JSONObject:
-    """The tester's report, which it sends in parts.
-
-    With a `word`, the solution could write there too. Then only the last line, which has it, can report a pass or a
-    fault of the tests.
-    """
-    report: JSONObject = {}
-    if word is None:
-        for part in json.loads((b"[%s]" % b",".join(result.splitlines())).decode()):
-            report |= part
-        return report
-    for line in result.splitlines():
-        with suppress(ValueError, TypeError, RecursionError):
-            report |= json.loads(line)
-        if report.get("word") == word:
-            break
-    else:
-        if report.get("outcome") not in tuple(_DOUBTFUL):
-            report.pop("outcome", None)
-        report |= {"by_end": False, "signal": None, "detail": str(report.get("detail", ""))}
-    return {key: value for key, value in report.items() if key not in ("passed", "total") or type(value) is int}
-
-
-def _suite_verdict(
-    execution: Execution, report: JSONObject, limits: ResourceLimits, builder: VerdictBuilder
-) -> Verdict:
-    if report.get("outcome") == Outcome.JUDGE_ERROR:
-        raise JudgeError(report["detail"])
-    if report.get("parsed") is not True:
-        reason = _why_not_parsed(execution, limits)
-        if report.get("importing"):
-            raise JudgeError(
-                f"the tests could not import {report['importing']} ({reason.strip()}); give more with "
-                "--memory-limit or --time-limit"
-            )
-        return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=report.get("detail") or reason)
-    outcome, detail = _suite_outcome(report, execution, limits)
-    total = max(report.get("total", 1), 1)
-    # Something did fail, whatever the report says.
-    passed = total if outcome is Outcome.ACCEPTED else max(min(report.get("passed", 0), total - 1), 0)
-    return builder.build(outcome, compiled=True, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=total)
-
-
-def _why_not_parsed(execution: Execution, limits: ResourceLimits) -> str:
-    """Why a run ended before the source was parsed, for want of a message from the parser.
-
-    Parsing uses CPU time, so a run that ended at the wall-clock limit instead points to an overloaded machine.
-    """
-    if execution.killed_by is KilledBy.WALL:
-        raise JudgeError(f"python had not read the source after {execution.wall_s:.0f} s; is the machine overloaded?")
-    failed = failure(execution, limits)
-    return failed[1] if failed else "the source does not parse"
-
-
-def _suite_outcome(report: JSONObject, execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str]:
-    """The outcome of a suite: the first failure that the tester reported, even if the run was killed afterwards."""
-    outcome = Outcome(report["outcome"]) if "outcome" in report else None
-    is_killed = execution.killed_by is not None
-    # The kernel kills the solution at its CPU time limit if halo-forge is late to do it. The tester can't distinguish
-    # this from a crash.
-    by_kernel = (
-        execution.killed_by is KilledBy.CPU and report.get("by_end") is True and report["signal"] in (SIGXCPU, SIGKILL)
-    )
-    if outcome is None or by_kernel or (outcome is Outcome.ACCEPTED and is_killed):
-        return failure(execution, limits) or (Outcome.RUNTIME_ERROR, "the solution ended the tests")
-    if outcome is Outcome.ACCEPTED:
-        return outcome, ""
-    return outcome, f"{report['detail']}\n{execution.stderr.decode(errors='replace')}"

@@ -24,9 +24,9 @@ from halo_forge.sandbox.zygote.archive import ZYGOTE, ZYGOTE_PACKAGE, bytecode, 
 VISIBLE_INSIDE = Path("/usr")  # in the sandbox
 _PACKAGE = "inside"
 _MODULES = (
-    "__init__", "candidate", "copies", "entry", "exceptions", "in_process", "judging", "lending", "names", "packages",
-    "peer", "preload", "pytest_suite", "record", "remote", "serving", "source", "suite", "syntax", "tables", "tester",
-    "tools", "unittest_suite", "warmup", "wire",
+    "__init__", "batch", "candidate", "copies", "entry", "exceptions", "exiting", "in_process", "judging", "lending",
+    "names", "packages", "peer", "preload", "pytest_suite", "record", "remote", "serving", "source", "suite", "syntax",
+    "tables", "tester", "tools", "unittest_suite", "warmup", "wire",
 )  # fmt: skip
 _PYTEST_PACKAGES = ("pytest", "_pytest", "py", "pluggy", "iniconfig", "packaging", "pygments")
 # Leave out most lexers of pygments, because test files are written in Python.

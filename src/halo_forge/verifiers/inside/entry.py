@@ -11,6 +11,8 @@ import os
 import sys
 import types
 
+from .exiting import quick_exit
+
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -18,7 +20,7 @@ if TYPE_CHECKING:
 
 PROGRAMS = {
     "suite": "judging", "compile": "suite", "candidate": "candidate", "serve": "serving", "run": "entry",
-    "parse": "entry",
+    "parse": "entry", "batch": "entry",
 }  # fmt: skip
 """The module of each program that a fork can run. Its function ``main`` runs the program."""
 _NEVER_FORKED = {"in-process": "in_process"}
@@ -30,8 +32,8 @@ def entry(name: str) -> Callable[[list[str]], None]:
     """The function that runs a program. It takes a list of words, of which the first is the program's name.
 
     ``suite PAYLOAD_FD RESULT_FD``: see `judging`. ``compile PAYLOAD_FD RESULT_FD``: see `suite`. ``candidate READER_FD
-    WRITER_FD``: see `candidate`. ``serve CONTROL_FD``: see `serving`. ``run RESULT_FD SOURCE PREAMBLE`` and
-    ``parse …``: see `main`. ``in-process PAYLOAD_FD RESULT_FD``: see `in_process`.
+    WRITER_FD``: see `candidate`. ``serve CONTROL_FD``: see `serving`. ``run RESULT_FD SOURCE PREAMBLE``,
+    ``parse …`` and ``batch … PAYLOAD_FD``: see `main`. ``in-process PAYLOAD_FD RESULT_FD``: see `in_process`.
     """
     if name not in _loaded:  # in forks all are found, because the zygote loads them first
         _thread.stack_size(_THREAD_STACK_BYTES)
@@ -40,16 +42,13 @@ def entry(name: str) -> Callable[[list[str]], None]:
 
 
 def main(words: list[str]) -> None:
-    """Parse a Python solution, report whether that worked, and execute it if the first word is ``run``.
+    """Parse a Python solution, report whether that worked, and execute it unless the first word is ``parse``.
 
     ``started`` and then ``parsed``, ``unparsed`` or, if the preamble fails, ``preamble`` are written to the result's
     descriptor, which is closed before the solution's first line runs. The solution can use the names of the preamble.
-    The program's output is judged outside the sandbox.
+    The program's output is judged outside the sandbox. With ``batch`` it is executed once for each input (`batch`).
     """
     mode, result_fd, path, preamble = words[0], int(words[1]), words[2], words[3]
-    module = types.ModuleType("__main__")
-    module.__dict__.update(__file__=path, __builtins__=__builtins__)
-    sys.modules["__main__"] = module
     sys.argv[:] = [path]
     sys.excepthook = _print_exception
     os.write(result_fd, b"started ")
@@ -60,15 +59,33 @@ def main(words: list[str]) -> None:
     except (SyntaxError, ValueError, RecursionError, MemoryError, OverflowError) as error:
         os.write(result_fd, b"unparsed")
         sys.exit(f"{type(error).__name__}: {error}")
-    if mode == "run":
-        os.write(result_fd, b"preamble")
-        with open(preamble, "rb") as file:
-            exec(compile(file.read(), preamble, "exec", dont_inherit=True), module.__dict__)
-    os.pwrite(result_fd, b"parsed", len(b"started "))
-    os.ftruncate(result_fd, len(b"started parsed"))
-    os.close(result_fd)
-    if mode == "run":
-        exec(code, module.__dict__)
+    with open(preamble, "rb") as file:
+        before = file.read()
+    if mode == "batch":
+        from .batch import fork_for_each_input
+
+        os.write(result_fd, b"parsed")
+        compiled = compile(before, preamble, "exec", dont_inherit=True)
+        fork_for_each_input(int(words[4]), result_fd, compiled.co_names + code.co_names)
+    # Only now, because objects from before a fork are never collected, and neither is what they hold.
+    module = sys.modules["__main__"] = types.ModuleType("__main__")
+    module.__dict__.update(__file__=path, __builtins__=__builtins__)
+    if mode == "batch":
+        exec(compiled, module.__dict__)
+    else:
+        if before:
+            os.write(result_fd, b"preamble")
+            exec(compile(before, preamble, "exec", dont_inherit=True), module.__dict__)
+            os.ftruncate(result_fd, len(b"started "))
+        os.pwrite(result_fd, b"parsed", len(b"started "))
+        os.close(result_fd)
+    try:
+        if mode != "parse":
+            exec(code, module.__dict__)
+    except SystemExit as end:
+        quick_exit.has_succeeded = end.code is None or (type(end.code) is int and end.code == 0)
+        raise
+    quick_exit.has_succeeded = True
 
 
 def _print_exception(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:

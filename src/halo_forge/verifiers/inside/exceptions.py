@@ -35,13 +35,15 @@ def import_paths(kind: type) -> list[list[str]]:
 
 def library_class(module: str, name: str) -> type | None:
     """The class of a library that is imported here; ``None`` if there is none, or if it is a test framework's."""
-    if module in _PROGRAMS or module.partition(".")[0] in _FRAMEWORKS:
+    if module in _PROGRAMS:
         return None
     found: Any = sys.modules.get(module)
     for part in name.split("."):
         found = getattr(found, "__dict__", {}).get(part)
     # A module also has the classes that it imported.
-    return found if isinstance(found, type) and found.__module__ == module else None
+    if not isinstance(found, type) or found.__module__ != module:
+        return None
+    return None if any(base.__module__.partition(".")[0] in _FRAMEWORKS for base in found.__mro__) else found
 
 
 def describe(error: BaseException, pack: Callable[[Any], Any]) -> dict[str, Any]:

@@ -40,7 +40,8 @@ def free_names(nodes: list[ast.AST]) -> set[str]:
     """The names that code uses and binds nowhere, or imports from the solution. `nodes` are all of its nodes."""
     import ast  # see `syntax`
 
-    loaded, bound = set(), set(vars(builtins))
+    loaded: set[str] = set()
+    bound = set(vars(builtins))
     for node in nodes:
         if isinstance(node, ast.Name):
             (loaded if isinstance(node.ctx, ast.Load) else bound).add(node.id)
@@ -77,6 +78,13 @@ def missing_imports(nodes: list[ast.AST], free: set[str]) -> list[ast.stmt]:
         if uses == as_module:
             found += ast.parse(f"import {_LIBRARIES[name]} as {name}").body
     return found
+
+
+def continued(prompt: ast.Module, entry_point: str | None) -> list[ast.stmt]:
+    """The statement at the end of a prompt, if it is what the answer has to complete."""
+    last = prompt.body[-1:]
+    methods = {getattr(part, "name", None) for node in last for part in getattr(node, "body", ())}
+    return last if entry_point is None or entry_point in methods else []
 
 
 def stubs(tree: ast.Module) -> Iterator[str]:

@@ -37,11 +37,12 @@ def load_programs(variable: str, *others: str) -> None:
 
     This is the last step before the zygote forks.
     """
-    from . import entry, suite, warmup  # only now, because of the order in memory
+    from . import batch, entry, exiting, suite, warmup  # only now, because of the order in memory
 
     for name in entry.PROGRAMS:
         entry.entry(name)
     for name in others:
         __import__(f"{__package__}.{name}")
     warmup.warm_up()
+    exiting.quick_exit.enable()
     os.environ.pop(variable, None)

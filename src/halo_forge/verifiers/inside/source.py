@@ -48,12 +48,12 @@ def compile_solution(code: str, prompt: str | None, prelude: str, form: str, ent
 
 def prompt_prelude(prompt: str, entry_point: str | None) -> ast.Module:
     """The imports and helper functions of a prompt that is code, without the function to be written."""
-    tree = parse_prompt(prompt)
+    tree = _parse_prompt(prompt)
     tree.body = [node for node in tree.body if entry_point is None or getattr(node, "name", None) != entry_point]
     return tree
 
 
-def parse_prompt(prompt: str) -> ast.Module:
+def _parse_prompt(prompt: str) -> ast.Module:
     """The tree of a prompt that is code, whose last function or method may lack its body; empty if there is none."""
     import ast  # see `syntax`
 

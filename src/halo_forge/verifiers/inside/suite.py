@@ -14,10 +14,10 @@ import sys
 from types import ModuleType
 
 from .lending import TESTS_MODULE
-from .names import SOLUTION_MODULE, Names, free_names, missing_imports, stubs, variables
+from .names import SOLUTION_MODULE, Names, continued, free_names, missing_imports, stubs, variables
 from .peer import OtherSideGone
 from .record import FILE, exception_text
-from .source import PREAMBLE_FILE, parse_prompt, prompt_prelude, referenced_names
+from .source import PREAMBLE_FILE, prompt_prelude, referenced_names
 from .tester import SolutionModule
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
@@ -89,9 +89,9 @@ class Suite:
         imports = _compile(top_level_imports(tree), FILE)
         assigned = bound_names(node for node in tree.body if isinstance(node, (ast.Assign, ast.For)))
         assigned.update(name for node in nodes + given if isinstance(node, ast.Global) for name in node.names)
-        last = parse_prompt(payload["prompt"] or "").body[-1:]
-        unfinished = {self.entry_point or "", *stubs(preamble), *stubs(prelude), *bound_names(last)}
-        self.inspect_nodes(nodes + given + added)
+        unfinished = {self.entry_point or "", *stubs(preamble), *stubs(prelude)}
+        unfinished |= bound_names(continued(prelude, self.entry_point))
+        self.inspect_nodes([*nodes, *given, *added])
         prepared = self.prepare(tree, nodes, payload["candidate"])
         code = _compile(tree, FILE)
         used = {name.partition(".")[0] for name in referenced_names(code)}
@@ -240,7 +240,7 @@ class FrameworkSuite(Suite):
 
     def stand_ins(self, proxies: SolutionProxies, wanted: set[str]) -> dict[str, Any]:
         asked = {}
-        if self.entry_point in self.names.used - self.prepared:  # even if the name is built in
+        if self.entry_point and self.entry_point in self.names.used - self.prepared:  # even if the name is built in
             asked[self.entry_point] = proxies.get(self.entry_point)
         return proxies.create(wanted - self.prepared - FIXTURES) | asked
 

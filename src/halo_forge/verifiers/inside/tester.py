@@ -113,7 +113,8 @@ class Tester(Peer):
         return _FROM_SOLUTION in error.__dict__
 
     def lend(self, value: Any) -> dict[str, Any]:
-        if not is_only_called(value):
+        # A solution can cause an exception here at will.
+        if not is_only_called(value) and not isinstance(value, BaseException):
             self.note(f"pass an object of the class {type(value).__name__} to the solution")
         return super().lend(value)
 

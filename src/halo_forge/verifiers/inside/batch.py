@@ -1,0 +1,130 @@
+"""Runs a program on many inputs in one sandbox, with a fork for each.
+
+Only the plain case is handled: a run that ends soon, prints little and leaves nothing behind. After anything else the
+batch ends, and the remaining inputs get a sandbox each. `halo_forge.verifiers.python_batches` is the other side.
+
+This process is not protected from the program, and need not be: it knows no expected output, and all runs together are
+within the limits of one.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import gc
+import marshal
+import os
+import select
+import struct
+import time
+
+from .exiting import quick_exit
+
+TYPE_CHECKING = False  # importing typing takes longer than everything this module does
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+HEADER = struct.Struct("<iddqII")  # of a run: exit code, CPU and elapsed seconds, peak KiB, sizes of stdout and stderr
+MAX_BYTES = 256 * 1024  # of an input, and of the output of a run
+_MAX_RUN_S = 0.25  # elapsed; a sandbox of its own adds little to a run that takes longer
+_SIGKILL, _PR_SET_CHILD_SUBREAPER = 9, 36
+_CHUNK = 65536
+_INPUT = "stdin"
+# Importing these takes longer than most runs, and has no effect that a run could notice. `random` seeds each fork anew.
+_SLOW_IMPORTS = frozenset({"array", "dataclasses", "datetime", "decimal", "fractions", "queue", "random", "statistics"})
+_prctl = ctypes.CDLL(None).prctl
+
+
+def fork_for_each_input(payload_fd: int, result_fd: int, names: Iterable[str]) -> None:
+    """Returns only in the forks, whose standard streams are set up. The results of the runs go to `result_fd`.
+
+    Args:
+        payload_fd: holds the inputs, and the seconds after which no further run is started.
+        names: those that the program uses, to guess its imports.
+    """
+    with open(payload_fd, "rb") as file:
+        inputs, budget_s = marshal.loads(file.read())
+    deadline = time.monotonic() + budget_s
+    for name in _SLOW_IMPORTS.intersection(names):
+        __import__(name)
+    if _prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) != 0:  # so that `_has_children` sees what a run has left
+        os._exit(0)
+    quick_exit.enable()
+    gc.freeze()  # else a fork's collector would touch, and so copy, every page
+    files = _files()
+    for stdin in inputs:
+        streams = (_input_file(stdin), *os.pipe(), *os.pipe())
+        started = time.monotonic()
+        pid = os.fork()
+        if pid == 0:
+            for number in range(3):
+                os.dup2(streams[2 * number], number)
+            for fd in (*streams, result_fd):
+                os.close(fd)
+            return
+        for fd in streams[::2]:
+            os.close(fd)
+        result = _watch(pid, streams[1::2], started)
+        if result is None:
+            break
+        os.write(result_fd, result)
+        if time.monotonic() > deadline or _has_children() or _files() != files:
+            break
+    os._exit(0)
+
+
+def _input_file(content: bytes) -> int:
+    """A regular file without a name, open for reading."""
+    writer = os.open(_INPUT, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o444)
+    if os.write(writer, content) != len(content):
+        os._exit(0)
+    os.close(writer)
+    reader = os.open(_INPUT, os.O_RDONLY)
+    os.unlink(_INPUT)
+    return reader
+
+
+def _watch(pid: int, pipes: tuple[int, ...], started: float) -> bytes | None:
+    """The result of a run; ``None`` if it takes too long, prints too much or is killed."""
+    outputs = dict.fromkeys(pipes, b"")
+    still_open = list(pipes)
+    while still_open:
+        ready, _, _ = select.select(still_open, (), (), max(0.0, started + _MAX_RUN_S - time.monotonic()))
+        if not ready:
+            return None
+        for fd in ready:
+            if chunk := os.read(fd, _CHUNK):
+                outputs[fd] += chunk
+            else:
+                still_open.remove(fd)
+                os.close(fd)
+            if len(outputs[fd]) > MAX_BYTES:
+                return None
+    _, status, usage = os.wait4(pid, 0)
+    code = os.waitstatus_to_exitcode(status)
+    if code == -_SIGKILL:  # perhaps because the machine ran out of memory
+        return None
+    stdout, stderr = outputs.values()
+    used = (usage.ru_utime + usage.ru_stime, time.monotonic() - started, usage.ru_maxrss)
+    return HEADER.pack(code, *used, len(stdout), len(stderr)) + stdout + stderr
+
+
+def _has_children() -> bool:
+    try:
+        os.waitpid(-1, os.WNOHANG)
+    except ChildProcessError:
+        return False
+    return True
+
+
+def _files() -> list[object]:
+    """What shows whether a run has changed a file, wherever it can write one."""
+    found: list[object] = [os.stat(".").st_mode]
+    for name in os.listdir():
+        about = os.stat(name)
+        found.append((name, about.st_ino, about.st_mode, about.st_size, about.st_ctime_ns))
+    if os.access("/dev/shm", os.R_OK | os.W_OK):
+        try:
+            found += os.listdir("/dev/shm")
+        except PermissionError:  # a sandbox may forbid what the permissions allow
+            found.append(None)
+    return found

@@ -1,0 +1,65 @@
+"""Ends a program without Python's clean-up, where nothing could tell the difference.
+
+The clean-up frees every object. A fork first has to copy all the memory that it shares with its zygote for that, which
+takes longer than most programs run. It is left out only if the program has left no object with a finaliser, such as a
+file that it never flushed. Threads have been joined by then, and the program's own `atexit` functions have run.
+"""
+
+from __future__ import annotations
+
+import atexit
+import gc
+import io
+import sys
+from types import GeneratorType
+
+TYPE_CHECKING = False  # importing typing takes longer than everything this module does
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+_WRITE_NOTHING = frozenset({io.BytesIO, io.StringIO, io.BufferedReader})
+_FILES = frozenset({io.TextIOWrapper, io.FileIO})
+
+
+class QuickExit:
+    """The last of all `atexit` functions.
+
+    Attributes:
+        has_succeeded: whether the program ends with the status 0. Otherwise Python ends as usual.
+    """
+
+    def __init__(self) -> None:
+        self.has_succeeded = self._is_enabled = False
+
+    def enable(self) -> None:
+        """Call this in a process that forks after `gc.freeze`. `gc.get_objects` then has only a program's objects."""
+        import ctypes
+
+        if not self._is_enabled:
+            self._is_enabled = True
+            atexit.register(self._end, ctypes.CDLL(None).exit)  # unlike os._exit, it flushes what C code has printed
+
+    def _end(self, end_process: Callable[[int], None]) -> None:
+        try:
+            if not self.has_succeeded or _has_finalisers():
+                return
+            for stream in (sys.stdout, sys.stderr, sys.__stdout__, sys.__stderr__):
+                stream.flush()  # type: ignore[union-attr]
+        except BaseException:  # Python will meet the same fault, and report it in its own way
+            return
+        end_process(0)
+
+
+quick_exit = QuickExit()
+
+
+def _has_finalisers() -> bool:
+    objects = gc.get_objects()
+    kinds = {kind for kind in set(map(type, objects)) if hasattr(kind, "__del__")} - _WRITE_NOTHING
+    return bool(kinds) and any(type(value) in kinds and not _is_finished(value) for value in objects)
+
+
+def _is_finished(value: object) -> bool:
+    if isinstance(value, GeneratorType):
+        return value.gi_frame is None
+    return type(value) in _FILES and (value.closed or not value.writable())  # type: ignore[attr-defined]

@@ -1,0 +1,115 @@
+"""Runs the cases of a Python program in batches, each in one sandbox, so that a case costs little more than a fork.
+
+A batch has the limits of a single case, so a case that ends in it was within its own. Whatever comes near a limit is
+left to a run of its own, which alone decides that a limit was exceeded. `inside.batch` is the other side.
+"""
+
+from __future__ import annotations
+
+import marshal
+import signal
+import struct
+from collections import deque
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from itertools import takewhile
+
+from halo_forge.sandbox.base import PAYLOAD_FD, Command, ResourceLimits
+from halo_forge.sandbox.environment import speedups_enabled
+from halo_forge.types import Case, Execution, Problem
+from halo_forge.verifiers.inside.batch import HEADER, MAX_BYTES
+
+PARSED = b"started parsed"  # the result of a command whose program was started
+_MIN_CASES, _MAX_CASES = 3, 128
+_FIRST_SIZE, _GROWTH = 8, 16  # if a failure ends the cases: most wrong programs fail early
+_MAX_INPUT_BYTES = 4 * 1024 * 1024  # of a batch; forks have them in their memory
+_MAX_BATCH_S = 1.0
+_SHARE_OF_LIMIT = 0.5  # of time and memory, up to which a run is not near its limit
+_SIGNALLED = 128  # plus the signal, as an exit code
+# Programs with these words could notice their parent, the limit on processes, or a port that an earlier run has used.
+_NEVER_BATCHED = ("getppid", "getpgid", "getsid", "kill", "fork", "socket", "subprocess", "multiprocessing", "/proc")
+
+
+class BatchedCases:
+    """A function that runs one case of a problem. It has to be called with the cases in their order."""
+
+    def __init__(
+        self,
+        problem: Problem,
+        source: str,
+        command: Command,
+        run_command: Callable[[Command], Execution],
+        run_alone: Callable[[Case], Execution],
+    ) -> None:
+        """Run batches with `run_command`, given the `command` of the mode ``batch``."""
+        self._cases = problem.cases
+        self._command = replace(command, argv=(*command.argv, PAYLOAD_FD))
+        self._run_command, self._run_alone = run_command, run_alone
+        self._size = _FIRST_SIZE if problem.stop_at_first_failure else _MAX_CASES
+        self._is_on = speedups_enabled() and not any(word in f"{problem.preamble}{source}" for word in _NEVER_BATCHED)
+        self._done = 0
+        self._ahead: deque[Execution] = deque()
+
+    def __call__(self, case: Case) -> Execution:
+        # The first case runs alone. It shows whether the program parses and the preamble works.
+        if self._is_on and self._done > 0 and not self._ahead:
+            self._run_batch()
+        self._done += 1
+        return self._ahead.popleft() if self._ahead else self._run_alone(case)
+
+    def _run_batch(self) -> None:
+        inputs = list(self._inputs())
+        if len(inputs) < _MIN_CASES:
+            return
+        limits = self._command.limits
+        budget_s = min(_MAX_BATCH_S, _SHARE_OF_LIMIT * limits.cpu_s)
+        batch = self._run_command(replace(self._command, payload=marshal.dumps((inputs, budget_s))))
+        runs = takewhile(lambda run: _is_far_from(limits, run), _read_runs(batch.result, len(inputs)))
+        self._ahead.extend(runs)
+        self._size = min(_MAX_CASES, _GROWTH * self._size)
+        # A batch that got hardly anywhere was wasted, and the next one would be too.
+        self._is_on = len(self._ahead) >= _MIN_CASES
+
+    def _inputs(self) -> Iterator[bytes]:
+        room = _MAX_INPUT_BYTES
+        for case in self._cases[self._done : self._done + self._size]:
+            if len(case.stdin) > MAX_BYTES:
+                return
+            stdin = case.stdin.encode("utf-8", "surrogatepass")
+            room -= len(stdin)
+            if room < 0:
+                return
+            yield stdin
+
+
+def _read_runs(result: bytes, most: int) -> Iterator[Execution]:
+    """The runs that a batch has reported whole."""
+    at = len(PARSED)
+    for _ in range(most if result.startswith(PARSED) else 0):
+        try:
+            code, cpu_s, wall_s, peak_kb, out_bytes, err_bytes = HEADER.unpack_from(result, at)
+        except struct.error:
+            return
+        begin = at + HEADER.size
+        at = begin + out_bytes + err_bytes
+        if at > len(result):
+            return
+        code = code if code >= 0 else _SIGNALLED - code
+        yield Execution(
+            exit_code=code,
+            signal=code - _SIGNALLED if 0 < code - _SIGNALLED <= signal.SIGRTMAX else None,
+            stdout=result[begin : begin + out_bytes],
+            stderr=result[begin + out_bytes : at],
+            cpu_s=cpu_s,
+            wall_s=wall_s,
+            peak_rss_mb=peak_kb / 1024,
+        )
+
+
+def _is_far_from(limits: ResourceLimits, run: Execution) -> bool:
+    return (
+        0 <= run.cpu_s <= _SHARE_OF_LIMIT * limits.cpu_s
+        and (run.peak_rss_mb or 0.0) <= _SHARE_OF_LIMIT * limits.memory_mb
+        and max(len(run.stdout), len(run.stderr)) <= limits.output_bytes
+        and (run.exit_code == 0 or b"MemoryError" not in run.stderr)
+    )

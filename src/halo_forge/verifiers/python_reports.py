@@ -1,0 +1,81 @@
+"""Reads what the tester of a Python suite has reported (`inside.record`), and makes a verdict of it."""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+
+from halo_forge.errors import JudgeError
+from halo_forge.sandbox.base import ResourceLimits
+from halo_forge.types import Execution, JSONObject, KilledBy, Outcome, Verdict
+from halo_forge.verifiers.base import SIGKILL, SIGXCPU, VerdictBuilder, failure
+
+_FAILURES = (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.MEMORY_LIMIT)  # that need no proof
+
+
+def read_report(result: bytes, word: str | None) -> JSONObject:
+    """The tester's report, which it sends in parts.
+
+    With a `word`, the solution could write there too. Then only the last line, which has it, can report a pass or a
+    fault of the tests.
+    """
+    report: JSONObject = {}
+    if word is None:
+        for part in json.loads((b"[%s]" % b",".join(result.splitlines())).decode()):
+            report |= part
+        return report
+    for line in result.splitlines():
+        with suppress(ValueError, TypeError, RecursionError):
+            report |= json.loads(line)
+        if report.get("word") == word:
+            break
+    else:
+        if report.get("outcome") not in _FAILURES:
+            report.pop("outcome", None)
+        report |= {"by_end": False, "signal": None, "detail": str(report.get("detail", ""))}
+    return {key: value for key, value in report.items() if key not in ("passed", "total") or type(value) is int}
+
+
+def suite_verdict(execution: Execution, report: JSONObject, limits: ResourceLimits, builder: VerdictBuilder) -> Verdict:
+    if report.get("outcome") == Outcome.JUDGE_ERROR:
+        raise JudgeError(report["detail"])
+    if report.get("parsed") is not True:
+        reason = why_not_parsed(execution, limits)
+        if report.get("importing"):
+            raise JudgeError(
+                f"the tests could not import {report['importing']} ({reason.strip()}); give more with "
+                "--memory-limit or --time-limit"
+            )
+        return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=report.get("detail") or reason)
+    outcome, detail = _suite_outcome(report, execution, limits)
+    total = max(report.get("total", 1), 1)
+    # Something did fail, whatever the report says.
+    passed = total if outcome is Outcome.ACCEPTED else max(min(report.get("passed", 0), total - 1), 0)
+    return builder.build(outcome, compiled=True, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=total)
+
+
+def why_not_parsed(execution: Execution, limits: ResourceLimits) -> str:
+    """Why a run ended before the source was parsed, for want of a message from the parser.
+
+    Parsing uses CPU time, so a run that ended at the wall-clock limit instead points to an overloaded machine.
+    """
+    if execution.killed_by is KilledBy.WALL:
+        raise JudgeError(f"python had not read the source after {execution.wall_s:.0f} s; is the machine overloaded?")
+    failed = failure(execution, limits)
+    return failed[1] if failed else "the source does not parse"
+
+
+def _suite_outcome(report: JSONObject, execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str]:
+    """The outcome of a suite: the first failure that the tester reported, even if the run was killed afterwards."""
+    outcome = Outcome(report["outcome"]) if "outcome" in report else None
+    is_killed = execution.killed_by is not None
+    # The kernel kills the solution at its CPU time limit if halo-forge is late to do it. The tester can't distinguish
+    # this from a crash.
+    by_kernel = (
+        execution.killed_by is KilledBy.CPU and report.get("by_end") is True and report["signal"] in (SIGXCPU, SIGKILL)
+    )
+    if outcome is None or by_kernel or (outcome is Outcome.ACCEPTED and is_killed):
+        return failure(execution, limits) or (Outcome.RUNTIME_ERROR, "the solution ended the tests")
+    if outcome is Outcome.ACCEPTED:
+        return outcome, ""
+    return outcome, f"{report['detail']}\n{execution.stderr.decode(errors='replace')}"
