@@ -289,7 +289,7 @@ def update_in_place(target: Any, now: Any) -> None:
     if type(target) is not type(now):
         return
     if type(target) is tuple:
-        for part, part_now in zip(target, now, strict=False):
+        for part, part_now in zip(target, now):  # noqa: B905
             update_in_place(part, part_now)
     elif type(target) in (list, bytearray):
         target[:] = now
