@@ -64,6 +64,23 @@ def losses(halo: CommandLine, output: str) -> Any:
 
 
 @TRAINABLE
+@pytest.mark.parametrize(
+    ("options", "says"),
+    [
+        (("--batch-size", "64"), "even if every sample is right, 24 answers are 10 steps"),
+        pytest.param(("--train-gpus", "4"), "--train-gpus 4: torch finds", marks=pytest.mark.nightly),
+    ],
+)
+def test_what_training_lacks_is_said_before_the_first_sample(
+    shared: CommandLine, options: tuple[str, ...], says: str
+) -> None:
+    answer = shared(*FULL, *QUICK, *options, "--output", "never", timeout=600)
+    assert answer.status == 2
+    assert says in answer.err
+    assert not (shared.directory / "never").exists()
+
+
+@TRAINABLE
 @pytest.mark.timeout(1500)
 def test_from_the_first_sample_to_the_summary(calm: tuple[CommandLine, Answer]) -> None:
     talker, answer = calm

@@ -38,7 +38,8 @@ def slow(monkeypatch: pytest.MonkeyPatch) -> list[str]:
         return summary()
 
     monkeypatch.setattr(raft_run, "check_installed", lambda: None)
-    monkeypatch.setattr(raft_run, "find_model", lambda *_: SimpleNamespace(name="m"))
+    monkeypatch.setattr(raft_run, "find_model", lambda *_: SimpleNamespace(name="m", built_in=None))
+    monkeypatch.setattr(raft_run, "try_training", lambda *_: None)
     monkeypatch.setattr(raft_run, "trainable", trainable)
     monkeypatch.setattr(raft_run, "run", run)
     monkeypatch.setattr(raft_run, "export", lambda *_: None)

@@ -23,6 +23,7 @@ from halo_forge.raft.training import (
     default_learning_rate,
     loss_start_and_end,
     read_figures,
+    show_one_gpu,
 )
 from rafting import FIGURES, spoilt
 
@@ -251,3 +252,18 @@ def test_put_aside_keeps_what_was_put_aside_before(tmp_path: Path) -> None:
     assert (tmp_path / "run.old-1" / "x").read_text() == "first"
     assert (tmp_path / "run.old-2" / "x").read_text() == "second"
     assert not place.exists()
+
+
+@pytest.mark.parametrize(
+    ("given", "shown"),
+    [
+        ({}, {"CUDA_VISIBLE_DEVICES": "0"}),
+        ({"CUDA_VISIBLE_DEVICES": "GPU-3f,2"}, {"CUDA_VISIBLE_DEVICES": "GPU-3f"}),
+        ({"CUDA_VISIBLE_DEVICES": ""}, {"CUDA_VISIBLE_DEVICES": ""}),
+        ({"HIP_VISIBLE_DEVICES": "1,0"}, {"CUDA_VISIBLE_DEVICES": "1", "HIP_VISIBLE_DEVICES": "1"}),
+        ({"LOCAL_RANK": "1"}, {"LOCAL_RANK": "1"}),
+    ],
+)
+def test_a_single_process_sees_the_first_of_the_users_gpus(given: dict[str, str], shown: dict[str, str]) -> None:
+    show_one_gpu(given)
+    assert given == shown

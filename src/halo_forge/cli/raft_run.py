@@ -26,11 +26,12 @@ from halo_forge.raft.plan import Plan, RunPaths, Sampling
 from halo_forge.raft.record import read_run
 from halo_forge.raft.select import Rules
 from halo_forge.raft.split import Split, concept, refuse_overlap, refuse_trained_on, split
+from halo_forge.raft.trial import try_training
 from halo_forge.report.progress import Display
 from halo_forge.report.raft_text import FEW, render
-from halo_forge.runs.events import Listener
+from halo_forge.runs.events import Listener, waiting
 from halo_forge.runs.fields import check_trackers
-from halo_forge.runs.inputs import trainable
+from halo_forge.runs.inputs import fetched, trainable
 from halo_forge.runs.judging import open_judging
 from halo_forge.runs.outputs import checked_page, safe_name
 from halo_forge.runs.publish import track
@@ -83,7 +84,7 @@ def _run(options: FullOptions, parts: Split) -> int:
     with stoppable() as cancel, Display(err()) as display:
         _check_judging(options, phase_settings(options), display, cancel)
         check_installed()
-        source = find_model(options.model)
+        source = fetched(find_model(options.model), display, cancel)  # first, because it may get another name
         default = Path("results", f"full-{safe_name(source.name, options.prompts)}")
         place = RunPaths(default if options.output is None else Path(options.output))
         page, trackers = checked_page(options.html, files_of_run(place)), check_trackers(options.track or ())
@@ -91,11 +92,15 @@ def _run(options: FullOptions, parts: Split) -> int:
         find_model(str(base), options.engine)  # checks that this engine can run the trained model
         plan = _plan(options, base, parts)
         refuse_trained_on(base, plan)
-        resumed = place.claim(plan, fresh=options.fresh)
-        note(f"{len(plan.train)} problems to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test")
         progress = training.TrainingProgress()
         measuring = partial(training.measure_training, enabled=options.hardware_metrics)
         trainer = Trainer(plan.processes, cancel, progress, measuring)
+        if options.fresh or not place.cycle(1).figures.exists():
+            with waiting(display, "trying a step of training"):
+                training.check_exportable(weights, base)
+                try_training(trainer, plan, place.root)
+        resumed = place.claim(plan, fresh=options.fresh)
+        note(f"{len(plan.train)} problems to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test")
 
         @cache
         def words() -> PromptTokenizer:

@@ -67,6 +67,7 @@ def run_sft(options: SftOptions) -> int:
             _refuse_other_settings(place, requested)
             note(f"{place.root} is complete already; --fresh trains anew")
         else:
+            training.check_exportable(weights, base)
             words = load_tokenizer(base, SamplingSettings(prompt_style=options.prompt_style))
             examples = read_data(options.data, words, context_length(base), cancel)
             settings.planned_steps(len(examples))  # raises if there are too few, before anything is written

@@ -12,6 +12,8 @@ from halo_forge.errors import UserError
 from halo_forge.hardware.sampler import find_devices, measure
 from halo_forge.hardware.session import encode_session
 from halo_forge.models.built_in import cached
+from halo_forge.models.directories import resolve
+from halo_forge.models.hub import fetch
 from halo_forge.models.registry import ModelSource
 from halo_forge.raft.training import Step, TrainSettings
 from halo_forge.report.terminal import format_seconds
@@ -105,6 +107,15 @@ def check_export(text: str | None) -> str | None:
     if kind != "gguf" or (colon and weights not in _WEIGHT_TYPES):
         raise UserError(f"--export {text}: give gguf, or gguf:TYPE with a TYPE of {', '.join(_WEIGHT_TYPES)}")
     return weights if colon else "f16"
+
+
+def check_exportable(weights: str | None, base: Path) -> None:
+    """Refuse ``--export`` before the training if models of this kind cannot be written."""
+    if weights is not None:
+        from halo_forge.models.gguf_export.write import check_supported
+        from halo_forge.models.transformers.load import read_config
+
+        check_supported(base, read_config(resolve(base, fetch)))
 
 
 def export(weights: str | None, model: Path, source: ModelSource, folder: Path) -> None:

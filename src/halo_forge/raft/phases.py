@@ -71,8 +71,11 @@ class Trainer:
     progress: Progress
     measuring: Callable[[Path], AbstractContextManager[None]]
 
-    def train(self, base: Path, place: CyclePaths, settings: TrainSettings) -> None:
+    def train(self, base: Path, place: CyclePaths, settings: TrainSettings, *, trial: bool = False) -> None:
         """Train on the examples of `place`, and write the adapter, the merged weights and the figures there.
+
+        Args:
+            trial: make a single step, and write nothing.
 
         Raises:
             TrainingError: the training was refused or failed.
@@ -82,7 +85,7 @@ class Trainer:
         shutil.rmtree(work, ignore_errors=True)
         work.mkdir(parents=True)
         job = work / "job.json"
-        Job(base, place.examples, work, settings).write(job)
+        Job(base, place.examples, work, settings, self.processes, trial).write(job)
         command = ["halo_forge.raft.train", str(job)]
         if self.processes > 1:
             command = ["accelerate.commands.launch", "--num_processes", str(self.processes), "--module", *command]
@@ -91,7 +94,7 @@ class Trainer:
             status = child.listen(command, self.cancel, lambda line: self._on_message(line, failed), log.fileno())
         if failed or status:
             raise TrainingError(failed[0] if failed else _ended(status, place.log))
-        for name in (ADAPTER, FINAL_MODEL, FIGURES):
+        for name in () if trial else (ADAPTER, FINAL_MODEL, FIGURES):
             shutil.rmtree(place.root / name, ignore_errors=True)
             (work / name).replace(place.root / name)
         shutil.rmtree(work)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Sequence
+from collections.abc import MutableMapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from statistics import mean, median
@@ -199,6 +199,16 @@ def check_figures(figures: TrainFigures) -> None:
         )
 
 
+def show_one_gpu(environment: MutableMapping[str, str]) -> None:
+    """Hide all GPUs but the first visible one from a process that no launcher started, because TRL refuses several."""
+    if "LOCAL_RANK" in environment:
+        return
+    environment.setdefault("CUDA_VISIBLE_DEVICES", environment.get("HIP_VISIBLE_DEVICES", "0"))
+    for name in ("CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"):  # ROCm reads both, and prefers the second
+        if name in environment:
+            environment[name] = environment[name].partition(",")[0]
+
+
 ADAPTER = "adapter"
 FINAL_MODEL = "final_model"
 FIGURES = "training.json"
@@ -212,24 +222,28 @@ class Job:
         base: directory of the weights that training starts from.
         examples: file written by `halo_forge.raft.examples.write_examples`.
         place: an empty directory for `ADAPTER`, `FINAL_MODEL` and `FIGURES`.
+        processes: the number of training processes, one for each GPU.
+        trial: make a single step, and save nothing.
     """
 
     base: Path
     examples: Path
     place: Path
     settings: TrainSettings
+    processes: int = 1
+    trial: bool = False
 
     def write(self, path: Path) -> None:
         """Write the job to a file for the training process."""
         named = {"base": str(self.base), "examples": str(self.examples), "place": str(self.place)}
-        files.atomic_write(path, [encode_document({**named, "settings": asdict(self.settings)})])
+        files.atomic_write(path, [encode_document(asdict(self) | named)])
 
     @classmethod
     def read(cls, path: Path) -> Job:
         """Read a job that `write` wrote."""
         data = json.loads(path.read_bytes())
         base, examples, place = (Path(data[name]) for name in ("base", "examples", "place"))
-        return cls(base, examples, place, TrainSettings(**data["settings"]))
+        return cls(base, examples, place, TrainSettings(**data["settings"]), data["processes"], data["trial"])
 
     def write_figures(self, figures: TrainFigures) -> None:
         """Write the figures of the training."""

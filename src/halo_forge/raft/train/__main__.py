@@ -18,7 +18,9 @@ from pathlib import Path
 
 from halo_forge.errors import HaloForgeError, first_line
 from halo_forge.models.base import gc_paused
-from halo_forge.raft.training import Job, check_figures, check_losses
+from halo_forge.raft.training import Job, check_figures, check_losses, show_one_gpu
+
+show_one_gpu(os.environ)  # before torch looks for them
 
 with gc_paused():
     import datasets
@@ -57,7 +59,7 @@ def _train(job: Job, report_progress: ReportProgress) -> None:
     trainer = LoraTrainer(job, report_progress)
     started = time.monotonic()
     trainer.train()
-    if not _is_first():
+    if job.trial or not _is_first():
         return
     check_losses(trainer.steps, trainer.pass_steps)  # before merging, which takes a while
     figures = trainer.compare_and_save(time.monotonic() - started)
@@ -66,7 +68,7 @@ def _train(job: Job, report_progress: ReportProgress) -> None:
 
 
 def _is_first() -> bool:
-    """Whether this is the first of several processes. Only that one reports and saves."""
+    """Whether this is the first of several processes. Only that one reports steps and saves."""
     return int(os.environ.get("RANK", "0")) == 0
 
 
@@ -76,7 +78,7 @@ def _open_messages() -> ReportProgress:
     os.dup2(2, 1)
 
     def report_progress(**message: object) -> None:
-        if _is_first():
+        if _is_first() or "failed" in message:  # the launcher kills the others when one process fails
             print(json.dumps(message), file=out, flush=True)
 
     return report_progress

@@ -65,6 +65,8 @@ class LoraTrainer:
                 f"an answer has {longest} tokens with its prompt, and the model was made for {context}; leave it out"
             )
         self.device = choose_device()
+        if job.processes > max(1, gpus := torch.cuda.device_count()):
+            raise TrainingError(f"--train-gpus {job.processes}: torch finds {gpus}; give fewer, or leave it out")
         if self.device == "cuda":
             torch.cuda.set_device(int(os.environ.get("LOCAL_RANK", "0")))  # each process has its own GPU
         self.settings = replace(job.settings, seed=job.settings.seed % _SEEDS)
@@ -83,7 +85,7 @@ class LoraTrainer:
     def train(self) -> None:
         """Run all training steps."""
         settings = self.settings
-        steps = settings.planned_steps(len(self.examples))
+        steps = 1 if self.job.trial else settings.planned_steps(len(self.examples))
         data = datasets.Dataset.from_list([{"input_ids": e.input_ids, "labels": e.labels} for e in self.examples])
         rate = settings.learning_rate
         if rate is None:
@@ -118,7 +120,7 @@ class LoraTrainer:
         )
         trainer = _SFTTrainer(
             self.model, args=arguments, train_dataset=data, processing_class=self.tokenizer,
-            callbacks=[self._callback],
+            callbacks=[] if self.job.trial else [self._callback],
         )  # fmt: skip
         trainer.train()
 

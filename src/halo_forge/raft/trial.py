@@ -1,0 +1,48 @@
+"""Try one step of training before a run begins, so that a fault shows at once and not after hours of sampling."""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+from contextlib import nullcontext
+from dataclasses import replace
+from pathlib import Path
+
+from halo_forge.errors import TrainingError, UserError
+from halo_forge.models.directories import resolve, weight_bytes
+from halo_forge.models.hub import fetch
+from halo_forge.raft.examples import Example, write_examples
+from halo_forge.raft.phases import Trainer
+from halo_forge.raft.plan import CyclePaths, Plan
+
+# Short, so that only a model that cannot be trained at all is refused. These ids are in every vocabulary.
+_EXAMPLE = Example(prompt=tuple(range(10, 14)), answer=tuple(range(14, 18)))
+
+
+def try_training(trainer: Trainer, plan: Plan, root: Path) -> None:
+    """Check the packages, the GPUs, the weights and the memory with one step, and the room for a model under `root`.
+
+    Raises:
+        UserError: training would fail. Nothing is left behind.
+    """
+    base, settings = plan.base, plan.training
+    most = len(plan.train) * min(plan.rules.per_problem, plan.drawn.samples)
+    try:
+        settings.planned_steps(most)
+    except TrainingError as error:
+        raise UserError(f"even if every sample is right, {error}") from None
+    needed = weight_bytes(resolve(base, fetch).base)
+    free = shutil.disk_usage(next(place for place in (root, *root.absolute().parents) if place.exists())).free
+    if free < needed:
+        raise UserError(
+            f"{root} has room for {free / 1e9:.1f} GB, and each trained model takes {needed / 1e9:.1f} GB; make room, "
+            "or choose another --output"
+        )
+    with tempfile.TemporaryDirectory(prefix="halo-forge-trial-") as folder:
+        place = CyclePaths(Path(folder))
+        write_examples(place.examples, [_EXAMPLE] * settings.batch)
+        try:
+            replace(trainer, measuring=lambda _: nullcontext()).train(base, place, settings, trial=True)
+        except TrainingError as error:
+            last = place.log.read_text(errors="replace").strip().rpartition("\n")[2]
+            raise UserError(str(error).replace(f"see {place.log}", last)) from None
