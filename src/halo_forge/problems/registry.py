@@ -26,7 +26,7 @@ from typing import Any
 
 from halo_forge import __version__
 from halo_forge.errors import ProblemFileError, UserError, quote
-from halo_forge.problems import composed, hub, humaneval, jsonl, rows
+from halo_forge.problems import composed, hub, humaneval, jsonl, kattis, rows
 from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.files import Record, Source, open_file, read_records, stem
@@ -168,6 +168,10 @@ def _columns() -> frozenset[str]:
 
 def _read_file(path: str, selection: Selection) -> ProblemSet:
     source = Source(path, ProblemFileError, _columns())
+    if os.path.isdir(path):
+        packages = kattis.load(_safe_name(os.path.basename(os.path.abspath(path))), source, selection)
+        if packages is not None:
+            return packages
     known = [*names(), *(name for name in BENCHMARKS if ":" not in name)]
     with open_file(path, source, known) as stream:
         return _build(stem(path), path, read_records(stream, source), source, selection)
@@ -185,7 +189,11 @@ def _build(
     first = list(itertools.islice(records, 1))
     if first and file_format is None:
         file_format = _plugin_format(first[0].data, source) or rows.known_format(first[0].data)
-    safe_name = re.sub(r"[^\w.-]+", "-", name)[:80].strip("-.")  # only characters that are safe in file names
     return build_set(
-        safe_name or "problems", origin, itertools.chain(first, records), file_format or jsonl.FORMAT, source, selection
+        _safe_name(name), origin, itertools.chain(first, records), file_format or jsonl.FORMAT, source, selection
     )
+
+
+def _safe_name(name: str) -> str:
+    """The name of a set, with only characters that are safe in file names."""
+    return re.sub(r"[^\w.-]+", "-", name)[:80].strip("-.") or "problems"

@@ -16,7 +16,7 @@ Set = Annotated[
     typer.Argument(
         metavar="SET",
         parser=options.typed_path,
-        help="A name that `halo-forge data list` shows, composed:N, a data set of the hub, or a file.",
+        help="A name that `halo-forge data list` shows, composed:N, a data set of the hub, a file, or Kattis packages.",
     ),
 ]
 

@@ -1,0 +1,107 @@
+"""Problem packages in the format of Kattis and the ICPC, in its legacy version and in 2025-09.
+
+A directory is one package, which has a ``problem.yaml``, or it has packages below it. Nothing in it is run while it
+is read. A package that needs something which halo-forge lacks, such as several passes, gets a `Problem.fault`.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from halo_forge.problems.base import Format, ProblemSet, build_set
+from halo_forge.problems.files import Record, Source
+from halo_forge.problems.findings import Finding, caveats_of
+from halo_forge.problems.kattis.cases import read_cases
+from halo_forge.problems.kattis.package import METADATA, Package, PackageError
+from halo_forge.problems.kattis.programs import default_comparison, read_submissions, read_validator
+from halo_forge.problems.kattis.statement import read_statement, write_prompt
+from halo_forge.problems.selection import Selection
+from halo_forge.types import Language, LimitOverrides, Limits, Outcome, Problem
+
+LIMITS = Limits(memory_mb=2048, output_bytes=8 * 1024 * 1024)  # the format's usual ones
+_MAX_DEPTH = 4  # of packages below the directory, which may be a home directory by mistake
+_UNSUPPORTED = {
+    "multi-pass": "multi-pass problems",
+    "submit-answer": "problems of the type submit-answer",
+    "include": "files that are included with every submission (include/)",
+    "static_validator": "static validators",
+}
+_NO_TIME_LIMIT = Finding(
+    "no_time_limit",
+    "no time limit in the package, so the run's applies, and answers that were too slow in the contest may pass",
+    "write the contest's seconds into a file .timelimit in the package",
+)
+_NO_STATEMENT = Finding(
+    "no_statement",
+    "no statement in LaTeX or Markdown, so the prompt has only the name and the examples",
+    "add statement/problem.en.md",
+)
+
+
+def load(name: str, source: Source, selection: Selection) -> ProblemSet | None:
+    """The packages in the directory that `source` names; ``None`` if there is none. Their ids are their paths in it.
+
+    Raises:
+        ProblemFileError: none can be judged.
+    """
+    root = Path(source.name)
+    paths = {path.relative_to(root).as_posix() if path != root else root.resolve().name: path for path in _find(root)}
+    if not paths:
+        return None
+    found: dict[Finding, set[str]] = {_NO_TIME_LIMIT: set(), _NO_STATEMENT: set()}
+
+    def to_problem(record: Record, _: Source) -> Problem:
+        problem_id = record.data["id"]
+        try:
+            problem, findings = _read(problem_id, Package(paths[problem_id]))
+        except PackageError as error:
+            return Problem(problem_id, problem_id, Language.PYTHON, fault=f"{paths[problem_id]}: {error}")
+        for finding in findings:
+            found[finding].add(problem_id)
+        return problem
+
+    records = (Record(number, {"id": problem_id}, "package") for number, problem_id in enumerate(paths, 1))
+    form = Format(frozenset({"id"}), bool, to_problem, limits=LIMITS)
+    problems = build_set(name, source.name, records, form, source, selection)
+    findings = tuple(replace(finding, ids=frozenset(ids)) for finding, ids in found.items())
+    return replace(problems, findings=findings, caveats=caveats_of(findings, problems.problems))
+
+
+def _find(directory: Path, depth: int = _MAX_DEPTH) -> Iterator[Path]:
+    if os.path.isfile(directory / METADATA):
+        yield directory
+    elif depth:
+        for below in sorted(filter(os.path.isdir, directory.glob("[!.]*"))):
+            yield from _find(below, depth - 1)
+
+
+def _read(problem_id: str, package: Package) -> tuple[Problem, list[Finding]]:
+    for name, what in _UNSUPPORTED.items():
+        if name in package.types or package.files(package.path / name):
+            raise PackageError(f"{what} are not supported")
+    cases, validator = read_cases(package), read_validator(package)
+    is_interactive = "interactive" in package.types
+    if is_interactive and validator is None:
+        raise PackageError("it is interactive, and has no output validator; add one")
+    statement, submissions = read_statement(package), read_submissions(package)
+    references = (one for one in submissions if one.expected == (Outcome.ACCEPTED,) and one.language is Language.PYTHON)
+    problem = Problem(
+        id=problem_id,
+        prompt=write_prompt(package, statement),
+        language=Language.PYTHON,
+        any_language=True,
+        cases=cases,
+        checker=None if is_interactive else validator,
+        interactor=validator if is_interactive else None,
+        limits=LimitOverrides(package.time_limit(), package.memory_limit()),
+        solution=next((one.source for one in references), None),
+        submissions=submissions,
+    )
+    if validator is None:
+        plain = tuple(replace(case, args=(), full_score=None) for case in cases)
+        problem = replace(problem, cases=plain, comparison=default_comparison({case.args for case in cases}))
+    findings = [_NO_TIME_LIMIT] if problem.limits.cpu_s is None else []
+    return problem, findings if statement is not None else [*findings, _NO_STATEMENT]

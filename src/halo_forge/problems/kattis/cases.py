@@ -1,0 +1,83 @@
+"""Reads the test data of a package. Groups are flattened, because only an answer that passes all of them counts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from halo_forge.problems.kattis.package import Package, PackageError, mapping, number, words
+from halo_forge.types import Case, JSONObject
+
+_MAX_DEPTH = 20  # of groups; links may form a loop
+_SECRET_SCORE = 100
+
+
+def read_cases(package: Package) -> tuple[Case, ...]:
+    """The samples and then the secret cases. A case that several groups share is listed once."""
+    data = package.path / "data"
+    settings = _settings(package, data, {})
+    counts_samples = "ignore_sample" not in words(settings.get("grader_flags"))
+    groups = ("sample", "secret") if counts_samples else ("secret",)
+    cases = (case for group in groups for case in _of_group(package, data / group, settings))
+    found = tuple(dict.fromkeys(cases))
+    if not found:
+        raise PackageError("there is no test case in data/sample or data/secret; generate them first")
+    return found
+
+
+def _settings(package: Package, group: Path, inherited: JSONObject) -> JSONObject:
+    own = package.yaml(group / "testdata.yaml") | package.yaml(group / "test_group.yaml")
+    kept = {key: value for key, value in inherited.items() if key not in ("max_score", "score_aggregation", "scoring")}
+    return kept | own
+
+
+def _of_group(package: Package, group: Path, inherited: JSONObject) -> Iterator[Case]:
+    if not group.is_dir():
+        return
+    if len(group.relative_to(package.path).parts) > _MAX_DEPTH:
+        raise PackageError("the links between the groups in data/ form a loop; remove one")
+    settings = _settings(package, group, inherited)
+    try:
+        members = sorted(path for path in group.iterdir() if path.suffix == ".in" or path.is_dir())
+    except OSError as error:
+        raise PackageError(f"{package.name(group)} can't be read: {error.strerror}") from error
+    full_score = _full_score(package, group, settings, len(members))
+    for path in members:
+        if path.name.startswith("."):
+            continue
+        if path.suffix == ".files":
+            raise PackageError(f"cases with files ({package.name(path)}) are not supported")
+        if path.is_dir():
+            yield from _of_group(package, path, settings)
+            continue
+        own = settings | package.yaml(path.with_suffix(".yaml"))
+        if own.get("args"):
+            raise PackageError(f"cases with arguments for the submission ({package.name(path)}) are not supported")
+        args = words(own.get("output_validator_args", own.get("output_validator_flags")))
+        answer = path.with_suffix(".ans")
+        expected = "" if "interactive" in package.types and not answer.exists() else _text(package, answer)
+        yield Case(_text(package, path), expected, (*words(package.settings.get("validator_flags")), *args), full_score)
+
+
+def _text(package: Package, path: Path) -> str:
+    try:
+        return package.read(path).decode()
+    except UnicodeDecodeError:
+        raise PackageError(f"{package.name(path)} is not UTF-8, and binary test data are not supported") from None
+
+
+def _full_score(package: Package, group: Path, settings: JSONObject, members: int) -> float | None:
+    """The most points that a validator can give for a case of this group; ``None`` if it gives none, or any number."""
+    if not members or mapping(package.settings.get("grading")).get("objective") == "min":
+        return None
+    if package.is_legacy:
+        if "score" not in package.types:
+            return None
+        most = number(next(reversed(words(settings.get("range"))), None))
+        is_sum = {"min", "max", "avg"}.isdisjoint(words(settings.get("grader_flags")))
+    else:
+        if "scoring" not in package.types:
+            return None
+        most = number(settings.get("max_score", _SECRET_SCORE if group.name == "secret" else None))
+        is_sum = settings.get("score_aggregation") != "min"
+    return most / members if most is not None and is_sum else most

@@ -1,0 +1,131 @@
+"""The files and the settings of one problem package."""
+
+from __future__ import annotations
+
+import math
+import os
+import re
+from pathlib import Path
+from typing import Any
+
+from halo_forge.errors import first_line
+from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
+from halo_forge.types import JSONObject
+
+METADATA = "problem.yaml"
+_CONSTANT = re.compile(r"\{\{([\w.]+)\}\}|\\constant\{([\w.]+)\}")
+_DOMJUDGE_TIME_LIMIT = re.compile(r"""^[ \t]*timelimit[ \t]*=[ \t]*['"]?([^'"\s]+)""", re.M)
+
+
+class PackageError(Exception):
+    """A package can't be judged. The message says why, with paths from the package's directory."""
+
+
+class Package:
+    """One package.
+
+    Attributes:
+        settings: the content of ``problem.yaml``.
+        types: the words of its ``type``, and of the legacy ``validation``.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self._constants: dict[str, str] = {}
+        self.settings = self.yaml(path / METADATA)
+        self.is_legacy = str(self.settings.get("problem_format_version", "legacy")).startswith("legacy")
+        self.types = {*words(self.settings.get("type")), *words(self.settings.get("validation"))}
+        for name, value in mapping(self.settings.get("constants")).items():
+            variants = value if isinstance(value, dict) else {"value": value}
+            self._constants |= {f"{name}.{variant}": str(text) for variant, text in variants.items()}
+            self._constants[name] = str(variants.get("value"))
+
+    def name(self, path: Path) -> str:
+        """The path of a file in messages."""
+        return path.relative_to(self.path).as_posix()
+
+    def files(self, directory: Path) -> list[Path]:
+        """The files at any depth, in order, without hidden ones; none if it is no directory."""
+        found = []
+        for parent, below, names in os.walk(directory):
+            below[:] = (name for name in below if not name.startswith("."))
+            found += [Path(parent, name) for name in names if not name.startswith(".")]
+        return sorted(found)
+
+    def read(self, path: Path) -> bytes:
+        """The content of a file."""
+        try:
+            if path.exists() and not path.is_file():
+                raise PackageError(f"{self.name(path)} is no file")
+            return path.read_bytes()
+        except OSError as error:
+            raise PackageError(f"{self.name(path)} can't be read: {error.strerror}") from error
+
+    def text(self, path: Path) -> str:
+        """The text of a source or a statement, with the values of the package's constants. Old ones are in Latin-1."""
+        content = self.read(path)
+        try:
+            text = content.decode("utf-8-sig")
+        except UnicodeDecodeError:
+            text = content.decode("latin-1")
+        return _CONSTANT.sub(
+            lambda found: self._constants.get(found[1] or found[2], found[0]), text.replace("\r\n", "\n")
+        )
+
+    def yaml(self, path: Path) -> JSONObject:
+        """The settings in a file; none if it is missing."""
+        import yaml  # only packages need it
+
+        if not path.is_file():
+            return {}
+        try:
+            settings = yaml.safe_load(self.text(path))
+        except (yaml.YAMLError, RecursionError, ValueError) as error:
+            raise PackageError(f"{self.name(path)} is not valid YAML ({first_line(error)}); correct it") from error
+        if settings is not None and not isinstance(settings, dict):
+            raise PackageError(f"{self.name(path)} has no keys with values; correct it")
+        return settings or {}
+
+    def time_limit(self) -> float | None:
+        """Seconds, as ``problem.yaml`` or the files of BAPCtools and DOMjudge state them."""
+        stated = mapping(self.settings.get("limits")).get("time_limit")
+        if stated is None and (path := self.path / ".timelimit").is_file():
+            stated = self.text(path).strip()
+        if stated is None and (path := self.path / "domjudge-problem.ini").is_file():
+            stated = next(iter(_DOMJUDGE_TIME_LIMIT.findall(self.text(path))), None)
+        return _limit(stated, "time", MAX_TIME_S, "seconds")
+
+    def memory_limit(self) -> int | None:
+        """Mebibytes."""
+        limit = _limit(mapping(self.settings.get("limits")).get("memory"), "memory", MAX_MEMORY_MB, "MiB")
+        return None if limit is None else math.ceil(limit)
+
+
+def _limit(value: object, kind: str, most: float, unit: str) -> float | None:
+    if value is None:
+        return None
+    limit = number(value)
+    if limit is None or not 0 < limit <= most:
+        raise PackageError(f"its {kind} limit is {value!r:.40}; write a number of {unit} up to {most:.0f}")
+    return limit
+
+
+def number(value: object) -> float | None:
+    """The finite number that a value is or spells; else ``None``."""
+    try:
+        found = float(str(value))
+    except ValueError:
+        return None
+    return found if math.isfinite(found) else None
+
+
+def words(value: object) -> tuple[str, ...]:
+    """A setting that is a list in one version of the format, and words in a string in the other."""
+    if isinstance(value, list):
+        return tuple(map(str, value))
+    return () if value is None else tuple(str(value).split())
+
+
+def mapping(value: object) -> dict[Any, Any]:
+    """A setting that has keys of its own; empty if it has none."""
+    return value if isinstance(value, dict) else {}

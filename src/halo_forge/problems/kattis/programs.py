@@ -1,0 +1,149 @@
+"""Reads the programs of a package: its output validator, and its submissions with their verdicts."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator
+from pathlib import Path
+
+from halo_forge.errors import quote
+from halo_forge.languages import ENDINGS, Language
+from halo_forge.problems.kattis.package import Package, PackageError, mapping, number, words
+from halo_forge.types import Checker, Convention, JSONObject, Match, Outcome, OutputComparison, Submission
+
+_OUTCOMES = {
+    "AC": (Outcome.ACCEPTED,),
+    "WA": (Outcome.WRONG_ANSWER, Outcome.OUTPUT_LIMIT),  # judges differ on what too much output is
+    "TLE": (Outcome.TIME_LIMIT,),
+    "RTE": (Outcome.RUNTIME_ERROR, Outcome.MEMORY_LIMIT, Outcome.OUTPUT_LIMIT),
+}
+_FOLDERS: dict[str, JSONObject] = {
+    "accepted": {"permitted": ["AC"]},
+    "partially_accepted": {"permitted": ["WA", "TLE", "RTE"]},
+    "rejected": {"required": ["WA", "TLE", "RTE"]},
+    "wrong_answer": {"permitted": ["AC", "WA"], "required": ["WA"]},
+    "time_limit_exceeded": {"permitted": ["AC", "TLE"], "required": ["TLE"]},
+    "run_time_error": {"permitted": ["AC", "RTE"], "required": ["RTE"]},
+    "brute_force": {"permitted": ["AC", "TLE", "RTE"], "required": ["TLE", "RTE"]},
+}
+_TOLERANCES = ("float_tolerance", "float_absolute_tolerance", "float_relative_tolerance")
+_STARTS = re.compile(r"\b[Mm]ain[ \t]*\(|__main__")
+_PYTHON_2 = re.compile(r"#![^\n]*(?:python2|pypy2?\b)")
+_NO_PROGRAM = (".disabled", ".md", ".txt", ".out", ".yaml", ".pdf", ".class", ".pyc", ".o")
+
+
+def read_validator(package: Package) -> Checker | None:
+    """The package's own output validator; ``None`` if the default one judges."""
+    if package.is_legacy and "custom" not in package.types:
+        return None
+    folder = package.path / "output_validator"
+    if package.files(folder):
+        programs = [folder]
+    else:
+        programs = [path for path in _members(package.path / "output_validators") if _sources(package, path)]
+    if not programs and not package.is_legacy:
+        return None
+    if len(programs) != 1:
+        raise PackageError(f"it has {len(programs)} output validators that halo-forge can run; exactly one is needed")
+    files = _files(package, programs[0])
+    main = "run" if "run" in files or "build" in files else _main(files)
+    if main is None:
+        raise PackageError(f"{package.name(programs[0])} has no program in a language that halo-forge can run")
+    return Checker(Convention.KATTIS, files, main)
+
+
+def _members(folder: Path) -> list[Path]:
+    return sorted(folder.glob("[!.]*")) if folder.is_dir() else []
+
+
+def _sources(package: Package, program: Path) -> list[Path]:
+    paths = package.files(program) if program.is_dir() else [program]
+    return [path for path in paths if _language(path.name) is not None or path.name in ("build", "run")]
+
+
+def _files(package: Package, program: Path) -> dict[str, str]:
+    """The text files of a program, by their paths in it. Compiled files that were left there are passed over."""
+    paths = [
+        path for path in (package.files(program) if program.is_dir() else [program]) if b"\0" not in package.read(path)
+    ]
+    root = program if program.is_dir() else program.parent
+    if len(members := _members(root)) == 1 and members[0].is_dir():  # a draft of the format had one more level
+        root = members[0]
+    return {path.relative_to(root).as_posix(): package.text(path) for path in paths}
+
+
+def _language(name: str) -> Language | None:
+    ending = Path(name).suffix[1:]
+    return Language.CPP if ending in ("C", "c++") else ENDINGS.get(ending)
+
+
+def _main(files: dict[str, str]) -> str | None:
+    sources = [name for name in files if Path(name).suffix[1:] in ENDINGS]
+    named = (name for name in sources if Path(name).stem.lower() in ("main", "__main__"))
+    starting = (name for name in sources if _STARTS.search(files[name]))
+    return next(named, None) or next(starting, None) or next(iter(sources), None)
+
+
+def default_comparison(flags_of_cases: Collection[tuple[str, ...]]) -> OutputComparison:
+    """The comparison that the default output validator makes with these flags."""
+    if len(flags_of_cases) > 1:
+        raise PackageError("flags of the default output validator that differ between cases are not supported")
+    flags, tolerances = iter(*flags_of_cases), {}
+    switches = set()
+    for flag in flags:
+        if flag in ("case_sensitive", "space_change_sensitive"):
+            switches.add(flag)
+        elif flag in _TOLERANCES and (tolerance := number(next(flags, None))) is not None:
+            tolerances[flag] = tolerance
+        else:
+            raise PackageError(f"the flag {quote(flag)} of the default output validator is unknown or lacks its number")
+    case_sensitive, is_exact = "case_sensitive" in switches, "space_change_sensitive" in switches
+    if not tolerances:
+        return OutputComparison(Match.EXACT if is_exact else Match.TOKENS, case_sensitive=case_sensitive)
+    if is_exact:
+        raise PackageError("space_change_sensitive together with a tolerance is not supported")
+    both, absolute, relative = (tolerances.get(flag, 0.0) for flag in _TOLERANCES)
+    return OutputComparison(Match.FLOATS, max(both, absolute), case_sensitive, max(both, relative))
+
+
+def read_submissions(package: Package) -> tuple[Submission, ...]:
+    """The submissions for which a folder's name or ``submissions.yaml`` states a verdict."""
+    root = package.path / "submissions"
+    stated = {str(glob): mapping(rule) for glob, rule in package.yaml(root / "submissions.yaml").items()}
+    rules = {**stated, **{folder: rule | stated.get(folder, {}) for folder, rule in _FOLDERS.items()}}
+    found = []
+    for path in (path for folder in _members(root) for path in _members(folder) if path.suffix not in _NO_PROGRAM):
+        name = path.relative_to(root).as_posix()
+        applying = [rule for glob, rule in rules.items() if _matches(glob, name)]
+        if expected := tuple(dict.fromkeys(_expected(applying))):
+            found.append(_submission(package, name, path, expected))
+    return tuple(found)
+
+
+def _matches(glob: str, name: str) -> bool:
+    """Whether a glob with ``*`` and ``{a,b}`` names a submission or its folder."""
+
+    def pattern(part: re.Match[str]) -> str:
+        if part["choices"] is not None:
+            return f"(?:{'|'.join(re.escape(one.strip()) for one in part['choices'].split(','))})"
+        return "[^/]*" if part[0] == "*" else re.escape(part[0])
+
+    return re.match(re.sub(r"\{(?P<choices>[^{}]*)\}|.", pattern, glob.rstrip("/")) + r"(?:/|\Z)", name) is not None
+
+
+def _expected(rules: list[JSONObject]) -> Iterator[Outcome]:
+    """What the first case that fails may give, and a pass unless a failure is required."""
+    rules = [rule for rule in rules if "permitted" in rule or "required" in rule]
+    for verdict, outcomes in _OUTCOMES.items() if rules else ():
+        keys = ("permitted", "required") if verdict == "AC" else ("permitted",)
+        if all(verdict in words(rule[key]) for rule in rules for key in keys if key in rule):
+            yield from outcomes
+
+
+def _submission(package: Package, name: str, path: Path, expected: tuple[Outcome, ...]) -> Submission:
+    """An answer is one file, so a submission of several is not run."""
+    paths = package.files(path) if path.is_dir() else [path]
+    if len(paths) != 1 or (language := _language(paths[0].name)) is None:
+        return Submission(name, None, "", expected)
+    source = package.text(paths[0])
+    return Submission(name, None if _PYTHON_2.match(source) else language, source, expected)

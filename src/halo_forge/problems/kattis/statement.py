@@ -1,0 +1,72 @@
+"""Makes the prompt of a package from its statement and its samples. Models read LaTeX, so that is left as it is."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from halo_forge.problems.kattis.package import Package, PackageError, mapping
+
+_FOLDERS = ("statement", "problem_statement")
+_COMMENT = re.compile(r"^[ \t]*%.*\n", re.M)
+_TITLE = re.compile(r"\\problemname\{(.*)\}[ \t]*\n?")
+_INPUT = re.compile(r"\\input\{([^{}\n]+)\}")
+_REQUEST = "Write a Python program that reads from standard input and writes to standard output."
+_INTERACTIVE = " It is interactive: flush the output after each line."
+_DIALOGUE = "Sample interaction {} (lines with < are read, lines with > are written)"
+
+
+def read_statement(package: Package) -> str | None:
+    """The English statement, or else the first one; ``None`` if there is none in LaTeX or Markdown."""
+    paths = [
+        path for name in _FOLDERS for path in (package.path / name).glob("problem*") if path.suffix in (".tex", ".md")
+    ]
+    if not paths:
+        return None
+    path = min(paths, key=lambda one: (one.stem != "problem.en", one.stem != "problem", one.name))
+    text = _shown(package, path)
+    if path.suffix == ".md":
+        return text
+
+    def included(command: re.Match[str]) -> str:
+        part = path.parent / (command[1] if command[1].endswith(".tex") else f"{command[1]}.tex")
+        return _shown(package, part) if part.is_file() else command[0]
+
+    return _COMMENT.sub("", _INPUT.sub(included, text))
+
+
+def write_prompt(package: Package, statement: str | None) -> str:
+    """The title, the statement, the samples and the request."""
+    name = package.settings.get("name")
+    title = mapping(name).get("en") or next(iter(mapping(name).values()), name)
+    if statement is not None and (found := _TITLE.search(statement)):
+        statement, title = statement.replace(found[0], ""), found[1] or title
+    request = _REQUEST + (_INTERACTIVE if "interactive" in package.types else "")
+    parts = (f"# {title or package.path.resolve().name}", (statement or "").strip(), *_samples(package), request)
+    return "\n\n".join(filter(None, parts))
+
+
+def _samples(package: Package) -> Iterator[str]:
+    """The input of an interactive problem is the interactor's secret, so it is not shown."""
+    folder = package.path / "data" / "sample"
+    files = {path.name: path for path in package.files(folder)}
+    endings = r"\.(?:in|interaction|in\.statement)$"
+    stems = sorted({re.sub(endings, "", name) for name in files if re.search(endings, name)})
+    plain = "interactive" not in package.types
+    for number, stem in enumerate(stems, 1):
+        choices = {
+            _DIALOGUE: [".interaction"],
+            "Sample input {}": [".in.statement", *[".in"] * plain],
+            "Sample output {}": [".ans.statement", *[".out", ".ans"] * plain],
+        }
+        for label, suffixes in choices.items():
+            if path := next((files[stem + suffix] for suffix in suffixes if stem + suffix in files), None):
+                yield f"{label.format(number)}:\n```\n{_shown(package, path).rstrip()}\n```"
+
+
+def _shown(package: Package, path: Path) -> str:
+    """A prompt may be sent to a server, so a package must not be able to put another file of this machine into it."""
+    if not path.resolve().is_relative_to(package.path.resolve()):
+        raise PackageError(f"{package.name(path)} leads out of the package; put a copy in its place")
+    return package.text(path)
