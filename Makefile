@@ -36,7 +36,8 @@ test-engines: $(VENV)/installed-engines
 test-python: $(VENV)/installed
 	@$(PIP) install -qq --constraint constraints.txt hypothesis pytest pytest-timeout
 	$(BIN)/halo-forge doctor
-	$(BIN)/pytest tests/golden/test_verdicts.py -k "python or bash"
+	$(BIN)/pytest tests/unit/test_syscalls.py tests/golden/test_verdicts.py tests/golden/test_suite_verdicts.py \
+		-k "syscalls or its_input or python-accepted or python-processes or cpp-accepted or pytest_accepted or callbacks"
 
 # Verdicts are the same without what makes judging quicker.
 nightly: $(VENV)/installed-dev

@@ -172,7 +172,7 @@ def test_no_verdict_is_no_reward(server: httpx.Client) -> None:
         ("/run_code", {"language": "python", "code": "", "files": {"../x": ""}}, "below the working directory"),
         ("/judge", {"tests": RIGHT}, "'answer' is missing"),
         ("/judge", {"answer": ANSWER, "language": "klingon"}, "unknown language 'klingon'"),
-        ("/get_reward", {"response": ANSWER, "label": {"test": RIGHT}}, "the ground truth has no key"),
+        ("/get_reward", {"response": ANSWER, "label": {"answer": "42"}}, "no tests in the ground truth"),
         ("/verdicts", {"problem": PROBLEM}, "answers: Field required"),
         ("/verdicts", {"problem": PROBLEM, "answers": [{"text": "", "form": "poem"}]}, "answers.0.form: Input should"),
         ("/tools", {"languages": ["klingon"]}, "languages.0: Input should be"),

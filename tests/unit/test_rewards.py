@@ -7,6 +7,7 @@ import json
 import pickle
 import re
 import runpy
+import sys
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -14,6 +15,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import numpy as np
 import pytest
 
 from halo_forge import rewards
@@ -75,8 +77,8 @@ def test_columns_are_the_keys_of_a_problem_and_others_are_ignored() -> None:
 
 def test_a_row_without_tests_has_no_reward_and_a_data_set_without_is_refused() -> None:
     assert code_reward(["?"] * 2, [RIGHT] * 2, tests=[None, TESTS]) == [None, 1.0]
-    with pytest.raises(UserError, match=r"no column 'tests' or .*, only 'test_code'; add one"):
-        code_reward(["?"], [RIGHT], test_code=[TESTS])
+    with pytest.raises(UserError, match=r"no column 'tests' or .*, only 'checks'; add one"):
+        code_reward(["?"], [RIGHT], checks=[TESTS])
 
 
 def test_no_verdict_is_no_reward_and_is_logged(caplog: pytest.LogCaptureFixture) -> None:
@@ -113,9 +115,9 @@ def test_verl_gets_a_number_in_many_threads(truth: Any) -> None:
 
 
 def test_verl_is_told_what_is_wrong_with_its_data() -> None:
-    with pytest.raises(UserError, match=r"is not JSON: .*; correct it"):
+    with pytest.raises(UserError, match=r"neither JSON nor .*; correct it"):
         compute_score("x", RIGHT, '{"tests": ')
-    with pytest.raises(UserError, match=r"no key 'tests' or .*, only 'inputs'; add one"):
+    with pytest.raises(UserError, match=r"no tests in the ground truth .*'inputs'.*; add some"):
         compute_score("x", RIGHT, {"inputs": []})
 
 
@@ -220,3 +222,70 @@ def test_trls_example_trains_a_small_model(
     assert (output / "adapter_model.safetensors").exists()
     held_out = (output / "test.txt").read_text().splitlines()
     assert len(load_problems("composed:340").only(held_out).problems) == 80
+
+
+ECHO, CASES = "```python\nprint(input())\n```", [{"stdin": "1", "expected_output": "1"}]
+
+
+def test_a_setting_holds_for_the_rows_that_lack_it() -> None:
+    reward = partial(code_reward, language="python", memory_limit=256.0)
+    assert reward(["?"], [ECHO], cases=[CASES]) == [1.0]
+    assert compute_score("x", ECHO, {"cases": CASES}, language="python") == 1.0
+    assert compute_score("x", "cat", {"cases": CASES, "language": "bash"}, language="python") == 1.0
+
+
+@pytest.mark.parametrize(("typed", "meant"), [("langauge", "language"), ("timeout", "time_limit")])
+def test_a_misspelt_setting_is_an_error(typed: str, meant: str) -> None:
+    with pytest.raises(UserError, match=f"did you mean '{meant}'"):
+        compute_score("x", RIGHT, TESTS, **{typed: 1})
+    with pytest.raises(UserError, match=f"did you mean '{meant}'"):
+        code_reward(["?"], [RIGHT], tests=[TESTS], **{typed: 1})
+
+
+def test_what_trainers_pass_by_themselves_is_no_setting(caplog: pytest.LogCaptureFixture) -> None:
+    assert compute_score("x", RIGHT, TESTS, reward_router_address="here:1", reward_model_tokenizer=object()) == 1.0
+    assert not caplog.messages
+
+
+def test_empty_tests_are_no_tests() -> None:
+    assert code_reward(["?"] * 3, [RIGHT] * 3, tests=["", TESTS, " \n"]) == [None, 1.0, None]
+    assert code_reward(["?"], [RIGHT], cases=[[]]) == [None]
+
+
+def test_tests_in_the_answers_process_have_to_be_asked_for() -> None:
+    row = {"tests": [TESTS], "in_process": [True]}
+    with pytest.raises(UserError, match="allow_in_process=True"):
+        code_reward(["?"], [RIGHT], **row)
+    assert code_reward(["?"], [RIGHT], allow_in_process=True, **row) == [1.0]
+
+
+def test_verls_batch_manager_gets_a_list() -> None:
+    found = compute_score(
+        data_sources=np.array(["x", "x"], dtype=object),
+        solution_strs=[RIGHT, HALF],
+        ground_truths=[TESTS, TESTS],
+        extra_infos=np.array([{}, {}], dtype=object),
+    )
+    assert found == [1.0, 0.0]
+
+
+def test_maths_goes_to_verls_scorer_and_code_never_does(monkeypatch: pytest.MonkeyPatch) -> None:
+    def default_compute_score(source: str, answer: str, truth: str, more: Any) -> dict[str, Any]:
+        assert source == "math_dapo"
+        return {"score": 1.0 if truth in answer else -1.0, "acc": truth in answer}
+
+    scorers = SimpleNamespace(default_compute_score=default_compute_score)
+    monkeypatch.setitem(sys.modules, "verl.utils.reward_score", scorers)
+    assert compute_score("math_dapo", f"{ECHO}\n\\boxed{{42}}", "42") == 1.0
+    assert compute_score("math_dapo", "\\boxed{7}", "\\frac{1}{2}") == -1.0
+    assert compute_score("math_dapo", RIGHT, TESTS) == 1.0
+    with pytest.raises(UserError, match="no tests in the ground truth"):
+        compute_score("apps", RIGHT, "")
+
+
+def test_an_answer_without_a_verdict_can_be_given_a_reward() -> None:
+    assert compute_score("x", RIGHT, UNUSABLE, no_verdict=0) == 0.0
+    assert compute_score("apps", RIGHT, "", no_verdict=0) == 0.0
+    samples = [sample(RIGHT), sample(RIGHT, UNUSABLE)]
+    assert asyncio.run(custom_rm(None, samples, no_verdict=0)) == [1.0, 0.0]
+    assert [getattr(one, "remove_sample", False) for one in samples] == [False, True]

@@ -84,7 +84,11 @@ class Judge:
         return future
 
     def batch(
-        self, answers: Iterable[str], problems: Iterable[Mapping[str, Any]], *, deadline_s: float | None = None
+        self,
+        answers: Iterable[str],
+        problems: Iterable[Mapping[str, Any] | Problem],
+        *,
+        deadline_s: float | None = None,
     ) -> list[Verdict]:
         """Judge answers to problems, in order. A problem may also be a row of a data set (docs/datasets.md).
 
@@ -99,7 +103,11 @@ class Judge:
         return _verdicts(futures, deadline_s)
 
     async def abatch(
-        self, answers: Iterable[str], problems: Iterable[Mapping[str, Any]], *, deadline_s: float | None = None
+        self,
+        answers: Iterable[str],
+        problems: Iterable[Mapping[str, Any] | Problem],
+        *,
+        deadline_s: float | None = None,
     ) -> list[Verdict]:
         """Like `batch`, without blocking the event loop. Cancelling it ends the programs."""
         end_s = _end_s(deadline_s)
@@ -114,11 +122,11 @@ class Judge:
         return _verdicts(futures, deadline_s)
 
     def _submit_all(
-        self, answers: Iterable[str], problems: Iterable[Mapping[str, Any]]
+        self, answers: Iterable[str], problems: Iterable[Mapping[str, Any] | Problem]
     ) -> Iterator[tuple[Future[Verdict], str]]:
         """Submit each answer when it is asked for, and yield its future with the problem's id."""
         for number, (answer, fields) in enumerate(zip(answers, problems, strict=True), 1):
-            problem = read_row(fields, number=number)
+            problem = fields if isinstance(fields, Problem) else read_row(fields, number=number)
             yield self._submit(answer, problem), problem.id
 
     def _submit(self, answer: str, problem: Problem) -> Future[Verdict]:

@@ -71,6 +71,10 @@ FORMAT = replace(jsonl.FORMAT, of_record=lambda row: _OF_SHAPES.get(id(_shape(ro
 
 COLUMNS = frozenset({*jsonl.ID_KEYS, *jsonl.OTHER_NAMES, *USUAL.statement, *_ALWAYS_TESTS, "input", "inputs"})
 """Keys that are read beside those of `FORMATS`."""
+TEST_COLUMNS = frozenset(
+    {*jsonl.TEST_KEYS, *(path.partition(".")[0] for shape in (*SHAPES.values(), USUAL) for path in shape.tests)}
+)
+"""Keys under which some format has its tests."""
 
 # Tried in this order, after the formats of plug-ins. A file that none recognises is read as halo-forge's own format, so
 # that the error message says what is missing.

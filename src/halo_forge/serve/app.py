@@ -10,7 +10,7 @@ import base64
 import hmac
 import json
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import asdict
 from http import HTTPStatus
 from typing import Any
@@ -27,6 +27,8 @@ from halo_forge.cluster.node import Installation, installed_version
 from halo_forge.errors import ToolchainError, UserError
 from halo_forge.judge import Judge
 from halo_forge.rewards import answer_of, problem_of
+from halo_forge.rewards.episodes import last_code
+from halo_forge.rewards.settings import Settings
 from halo_forge.serve import run_code
 from halo_forge.serve.programs import Programs
 from halo_forge.types import JSONObject, Language, Problem, Sample, SampleForm, Verdict
@@ -221,13 +223,14 @@ class JudgeServer:
 
     async def _rewards(self, answers: list[str], labels: list[Any]) -> list[float]:
         rewards = []
-        for verdict in await self._verdicts("/get_reward", answers, [problem_of(label) for label in labels]):
+        problems = [Settings().problem(problem_of(label)) for label in labels]
+        for verdict in await self._verdicts("/get_reward", list(map(last_code, answers, problems)), problems):
             if verdict.score is None:
                 raise _NoVerdict(verdict.detail)
             rewards.append(verdict.score)
         return rewards
 
-    async def _verdicts(self, path: str, answers: list[str], problems: list[JSONObject]) -> list[Verdict]:
+    async def _verdicts(self, path: str, answers: list[str], problems: Sequence[JSONObject | Problem]) -> list[Verdict]:
         """Judge as one batch, so that no program goes on after its request has failed."""
         async with asyncio.timeout(_JUDGE_DEADLINE_S):
             verdicts = await self._judge.abatch(answers, problems)

@@ -1,0 +1,304 @@
+"""Reward functions for reinforcement learning, with the names and arguments that trainers expect (docs/rewards.md).
+
+- TRL, and what is built on it: `code_reward`, `async_code_reward`
+- verl: `compute_score`
+- OpenRLHF: `reward_func`
+- slime: `custom_rm`
+
+The reward is 1.0 for a correct answer and 0.0 for another one. Each function also takes the keywords of `Settings`. An
+answer without a verdict has no reward. It is not 0, because that would train the model against an answer that may be
+right. TRL takes ``None`` for it. The other trainers cannot, so it is judged once more, and then raises.
+
+All functions of a process share one `Judge`.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import threading
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cache
+from typing import Any
+
+from halo_forge.errors import JudgeError, UserError, quote
+from halo_forge.judge import Judge
+from halo_forge.judge.client import default_workers
+from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
+from halo_forge.problems.rows import JUDGING_KEYS, TEST_COLUMNS, has_tests, row_of
+from halo_forge.rewards.episodes import Text, last_code
+from halo_forge.rewards.queries import answer_of
+from halo_forge.rewards.settings import Settings
+from halo_forge.types import JSONObject, Outcome, Problem, Verdict
+
+__all__ = ["answer_of", "async_code_reward", "code_reward", "compute_score", "custom_rm", "problem_of", "reward_func"]
+
+_log = logging.getLogger(__name__)
+
+MAX_MISSING = 0.05  # share of answers without a verdict, above which a warning says why
+# Columns that do not bear on a verdict. A data set may use the names of such keys differently.
+_NOT_READ = (FORMAT.keys - JUDGING_KEYS) | {"completion_ids", "environments"}
+_MAY_BE_EMPTY = set(TEST_KEYS) - {"expected_output"}
+_RUN_BY_VERL = ("apps", "codecontests", "codeforces", "taco")  # its own scorer would run these without a sandbox
+_lock = threading.Lock()
+
+
+def code_reward(
+    prompts: Sequence[Text],
+    completions: Sequence[Text],
+    *,
+    log_metric: Callable[[str, float], None] | None = None,
+    log_extra: Callable[[str, list[Any]], None] | None = None,
+    **keywords: Any,
+) -> list[float | None]:
+    """The rewards of a batch, for TRL's trainers.
+
+    Args:
+        log_metric, log_extra: passed by the trainer.
+        keywords: the data set's columns, which say how to judge, and settings. A row without tests has no reward, so
+            that a data set can also have tasks for other reward functions.
+    """
+    batch = _Batch.of_columns(prompts, completions, keywords)
+    return batch.logged_rewards(batch.judged(), log_metric, log_extra)
+
+
+async def async_code_reward(
+    prompts: Sequence[Text],
+    completions: Sequence[Text],
+    *,
+    log_metric: Callable[[str, float], None] | None = None,
+    log_extra: Callable[[str, list[Any]], None] | None = None,
+    **keywords: Any,
+) -> list[float | None]:
+    """`code_reward`, judging while other asynchronous reward functions run."""
+    batch = _Batch.of_columns(prompts, completions, keywords)
+    return batch.logged_rewards(await batch.ajudged(), log_metric, log_extra)
+
+
+def compute_score(
+    data_source: str | None = None,
+    solution_str: Text = "",
+    ground_truth: Any = None,
+    extra_info: Mapping[str, Any] | None = None,
+    *,
+    data_sources: Sequence[str] | None = None,
+    solution_strs: Sequence[Text] | None = None,
+    ground_truths: Sequence[Any] = (),
+    extra_infos: Sequence[Mapping[str, Any] | None] | None = None,
+    **keywords: Any,
+) -> Any:
+    """The reward of one answer, for verl. Its batch manager passes the arguments in the plural, and gets a list.
+
+    Rows that are no code problems, such as maths, get the reward of verl's own scorer.
+
+    Args:
+        ground_truth: the tests, as a published data set has them, or the keys of a problem as an object or as JSON.
+        extra_info: may have more of these keys.
+    """
+    settings = Settings.of(keywords)
+    if solution_strs is None:
+        return _verl_rewards([data_source], [solution_str], [ground_truth], [extra_info], settings)[0]
+    nothing = [None] * len(solution_strs)
+    sources, more = nothing if data_sources is None else data_sources, nothing if extra_infos is None else extra_infos
+    return _verl_rewards(sources, solution_strs, ground_truths, more, settings)
+
+
+def reward_func(queries: Sequence[str], prompts: Sequence[str], labels: Sequence[Any], **keywords: Any) -> JSONObject:
+    """The rewards of a batch, for OpenRLHF. A label is like `compute_score`'s ``ground_truth``."""
+    import torch
+
+    answers = [answer_of(query, prompt) for query, prompt in zip(queries, prompts, strict=True)]
+    try:
+        batch = _Batch.of(answers, [row_of(label) for label in labels], Settings.of(keywords))
+        verdicts = batch.judged(again=True)
+        rewards = torch.tensor([batch.number(row, verdicts) for row in range(len(answers))])
+    except (UserError, JudgeError) as error:
+        _log.warning("%s", error)  # OpenRLHF swallows exceptions
+        raise
+    return {"rewards": rewards, "scores": rewards, "extra_logs": {}}
+
+
+async def custom_rm(args: Any, sample: Any, **keywords: Any) -> float | list[float]:
+    """The reward of a sample, or the rewards of a list of samples, for slime.
+
+    A sample's label is like `compute_score`'s ``ground_truth``, and its metadata like ``extra_info``.
+    """
+    samples = sample if isinstance(sample, list) else [sample]
+    rows = [row_of(one.label, one.metadata) for one in samples]
+    batch = _Batch.of([one.response for one in samples], rows, Settings.of(keywords))
+    verdicts = await batch.ajudged(again=True)
+    rewards = [batch.number(row, verdicts) for row in range(len(samples))]
+    for row, one in enumerate(samples):
+        if row not in verdicts or verdicts[row].score is None:
+            one.remove_sample = True  # slime then leaves it out of the loss
+    return rewards if isinstance(sample, list) else rewards[0]
+
+
+@dataclass(frozen=True, slots=True)
+class _Batch:
+    """Rows, and by position the answers and problems of those that have tests."""
+
+    rows: Sequence[JSONObject]
+    answers: dict[int, str]
+    problems: dict[int, Problem]
+    settings: Settings
+
+    @classmethod
+    def of(cls, episodes: Sequence[Text], rows: Sequence[JSONObject], settings: Settings) -> _Batch:
+        batch = cls(rows, {}, {}, settings)
+        for position, (episode, row) in enumerate(zip(episodes, rows, strict=True)):
+            if has_tests(row):
+                batch.problems[position] = settings.problem(row)
+                batch.answers[position] = last_code(episode, batch.problems[position])
+        return batch
+
+    @classmethod
+    def of_columns(cls, prompts: Sequence[Text], completions: Sequence[Text], keywords: Mapping[str, Any]) -> _Batch:
+        columns = {name: values for name, values in keywords.items() if _is_column(values)}
+        settings = Settings.of({name: keywords[name] for name in keywords.keys() - columns.keys()})
+        read = {name: columns[name] for name in columns.keys() - _NOT_READ} | {"prompt": prompts}
+        rows = [_row(read, position) for position in range(len(completions))]
+        batch = cls.of(completions, rows, settings)
+        if not batch.problems and not columns.keys() & TEST_COLUMNS:
+            # A misspelt name would leave every row without a reward.
+            names = ", ".join(map(quote, sorted(columns))) or "none"
+            raise UserError(f"the data set has no column {' or '.join(map(repr, TEST_KEYS))}, only {names}; add one")
+        are_code = columns.get("prompt_is_code", [False] * len(rows))
+        for row in batch.answers:
+            if are_code[row] and isinstance(prompts[row], str):
+                batch.answers[row] = f"{prompts[row]}{batch.answers[row]}"
+        return batch
+
+    def judged(self, *, again: bool = False) -> dict[int, Verdict]:
+        """The verdicts by position. With `again`, an answer that got none is judged once more."""
+        verdicts: dict[int, Verdict] = {}
+        for _ in range(1 + again):
+            if rows := self._without(verdicts):
+                verdicts.update(zip(rows, _judge().batch(*self._work(rows)), strict=True))
+        return verdicts
+
+    async def ajudged(self, *, again: bool = False) -> dict[int, Verdict]:
+        verdicts: dict[int, Verdict] = {}
+        for _ in range(1 + again):
+            if rows := self._without(verdicts):
+                verdicts.update(zip(rows, await _judge().abatch(*self._work(rows)), strict=True))
+        return verdicts
+
+    def _without(self, verdicts: Mapping[int, Verdict]) -> list[int]:
+        return [row for row in self.problems if row not in verdicts or verdicts[row].score is None]
+
+    def _work(self, rows: Sequence[int]) -> tuple[list[str], list[Problem]]:
+        return [self.answers[row] for row in rows], [self.problems[row] for row in rows]
+
+    def number(self, row: int, verdicts: Mapping[int, Verdict]) -> float:
+        """The reward of a row, for a trainer that needs one for every answer."""
+        reward = self.settings.reward(verdicts[row]) if row in verdicts else self.settings.no_verdict
+        if reward is not None:
+            return float(reward)
+        if row not in verdicts:
+            raise _no_tests(self.rows[row])
+        if (fault := self.problems[row].fault) is not None:
+            raise UserError(f"{fault}; correct it, or leave such rows out")
+        raise JudgeError(f"no verdict, and so no reward: {verdicts[row].detail}")
+
+    def logged_rewards(
+        self,
+        verdicts: Mapping[int, Verdict],
+        log_metric: Callable[[str, float], None] | None,
+        log_extra: Callable[[str, list[Any]], None] | None,
+    ) -> list[float | None]:
+        """The reward of each row, and what TRL logs about them."""
+        counts, positions = Counter(verdict.outcome for verdict in verdicts.values()), range(len(self.rows))
+        if counts[Outcome.JUDGE_ERROR] > MAX_MISSING * len(verdicts):
+            why = next(verdict.detail for verdict in verdicts.values() if verdict.score is None)
+            _log.warning("%d of %d answers have no verdict: %s", counts[Outcome.JUDGE_ERROR], len(verdicts), why)
+        if log_metric is not None and verdicts:
+            for outcome in Outcome:
+                log_metric(f"judge/{outcome}", counts[outcome] / len(verdicts))
+        if log_extra is not None:
+            log_extra("outcome", [verdicts[row].outcome.value if row in verdicts else None for row in positions])
+        return [self.settings.reward(verdicts[row]) if row in verdicts else None for row in positions]
+
+
+def _row(columns: Mapping[str, Sequence[Any]], position: int) -> JSONObject:
+    """A row without its empty tests, which a table has in the rows of other tasks. An output may well be empty."""
+    row = {name: values[position] for name, values in columns.items()}
+    return {name: value for name, value in row.items() if name not in _MAY_BE_EMPTY or not _is_empty(value)}
+
+
+def _is_empty(value: Any) -> bool:
+    return not value.strip() if isinstance(value, str) else _is_column(value) and len(value) == 0
+
+
+def _is_column(values: object) -> bool:
+    """Whether a keyword has a value for each row: a list, or an array."""
+    return not isinstance(values, str | Mapping) and hasattr(values, "__len__") and hasattr(values, "__getitem__")
+
+
+def _verl_rewards(
+    sources: Sequence[str | None],
+    episodes: Sequence[Text],
+    truths: Sequence[Any],
+    more: Sequence[Mapping[str, Any] | None],
+    settings: Settings,
+) -> list[float]:
+    rows = [row_of(truth, extra) for truth, extra in zip(truths, more, strict=True)]
+    batch = _Batch.of(episodes, rows, settings)
+    verdicts = batch.judged(again=True)
+    rewards = []
+    for row, source in enumerate(sources):
+        score = None if row in verdicts else _verls_own_score(source, episodes[row], truths[row], more[row])
+        rewards.append(batch.number(row, verdicts) if score is None else score)
+    return rewards
+
+
+def _verls_own_score(source: str | None, answer: Text, truth: Any, more: Mapping[str, Any] | None) -> float | None:
+    """``None`` if verl has no scorer for this source."""
+    if source is None or source in _RUN_BY_VERL:
+        return None
+    try:
+        from verl.utils.reward_score import default_compute_score
+    except ModuleNotFoundError:
+        return None
+    try:
+        score = default_compute_score(source, answer, truth, more)
+    except NotImplementedError:
+        return None
+    # verl collects the keys of all rewards in a batch as columns, so they cannot differ between its rows.
+    return float(score["score"] if isinstance(score, dict) else score)
+
+
+def problem_of(truth: Any, more: Mapping[str, Any] | None = None) -> JSONObject:
+    """The row for a trainer's label, which has to hold tests."""
+    if not has_tests(row := row_of(truth, more)):
+        raise _no_tests(row)
+    return row
+
+
+def _no_tests(row: JSONObject) -> UserError:
+    truth = quote(str(row["ground_truth"]))
+    return UserError(f"there are no tests in the ground truth {truth}; add some, or leave such rows out")
+
+
+def _workers() -> int:
+    """How many answers this process judges at the same time."""
+    given = os.environ.get("HALO_FORGE_WORKERS")
+    if given is None:
+        ranks = int(os.environ.get("LOCAL_WORLD_SIZE", "1"))  # torchrun and accelerate start as many such processes
+        return max(1, default_workers() // ranks)
+    if not given.isdecimal() or int(given) == 0:
+        raise UserError(f"HALO_FORGE_WORKERS is {quote(given)}; set it to a number of answers, such as 8")
+    return int(given)
+
+
+@cache
+def _opened() -> Judge:
+    return Judge(_workers(), python=os.environ.get("HALO_FORGE_PYTHON"))
+
+
+def _judge() -> Judge:
+    """The judge of this process."""
+    with _lock:
+        return _opened()

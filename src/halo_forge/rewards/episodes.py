@@ -1,0 +1,148 @@
+"""Finds the answer in what a trainer sends: the last code that the assistant wrote.
+
+An episode is a list of chat messages, or their decoded tokens, with or without the special ones. What the user or a
+tool wrote is never the answer. Code in the arguments of a tool call is the assistant's.
+
+Limits: in decoded text, turns are known by the marks of the usual chat templates. A model can write such marks itself,
+which only changes which of its own texts is judged.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Any
+
+from halo_forge.thinking import answer_start
+from halo_forge.types import Language, Problem
+from halo_forge.verifiers.extract import extract_code
+
+Text = str | Sequence[Mapping[str, Any]]
+"""A prompt or a completion: plain text, or the messages of a chat."""
+
+_HEADER = r"(?:<\|(?:im_start|start_header_id|header_start|start|start_of_role|turn)\|?>|<start_of_turn>|<seed:bos>)"
+_END_OF_HEADER = r"(?:<\|(?:end_header_id|header_end|end_of_role|im_sep)\|>)?"
+_OTHERS_BEGIN = re.compile(
+    rf"{_HEADER}(?:user|tool|ipython|system|developer|environment|functions\.)"
+    r"|<\|(?:user|system|observation|tool|tool_response|im_user|im_system|USER_TOKEN|SYSTEM_TOKEN)\|?>"
+    r"|<｜(?:User|tool▁outputs?▁begin)｜>|\[(?:INST|TOOL_RESULTS)\]|^<user>|<end_of_utterance>\nUser:"
+    r"|<(?P<tag>tool_response|tool_result|observation|interpreter)>"
+    # Without special tokens, only the role's name is left of a header.
+    r"|(?:^|(?<=[`>.!}]))(?P<bare>user|tool|ipython|environment)\n",
+    re.MULTILINE,
+)
+_ASSISTANT_BEGINS = re.compile(
+    rf"{_HEADER}(?:assistant|model){_END_OF_HEADER}"
+    r"|<\|(?:assistant|CHATBOT_TOKEN)\|>|<\|im_assistant\|>assistant<\|im_middle\|>|<tool_response\|>"
+    r"|<｜(?:Assistant|tool▁outputs?▁end)｜>|\[/(?:INST|TOOL_RESULTS)\]|<assistant>|<end_of_utterance>\nAssistant:"
+)
+_BARE_ASSISTANT = re.compile(r"(?<![ \t])(?:assistant|model)\n")  # not the last word of a sentence
+_TO_THE_USER = re.compile(r"\A ?to=user<\|message\|>")
+_FENCE = re.compile(r"^[ \t]*+`{3,}", re.MULTILINE)
+
+_CODE_ARGUMENTS = ("code", "source", "source_code", "program", "solution", "script", "file_text", "content")
+_NAME = f"(?:{'|'.join(_CODE_ARGUMENTS)})"
+_TOOL_CALL = re.compile(
+    r"<\|?tool_call|\[TOOL_CALLS\]|tool▁call|<\|python_tag\|>|to=functions\."
+    r"|<(?:\w+:|｜DSML｜ ?)?(?:function[=_]|invoke )|^\{\"name\":",
+    re.MULTILINE,
+)
+_ARGUMENT = re.compile(
+    rf"""(?:"{_NAME}"\s*:\s*|[(,] ?{_NAME}=)(?P<quoted>"[^"\\]*+(?:\\.[^"\\]*+)*"|'[^'\\]*+(?:\\.[^'\\]*+)*')"""
+    rf'|(?:parameter(?:={_NAME}| name="{_NAME}"[^<>]*)>|<arg_key>{_NAME}</arg_key>\s*<arg_value>|\b{_NAME}:<\|"\|>)'
+    r'(?P<raw>.*?)(?:</(?:\w+:|｜DSML｜ ?)?parameter>|</arg_value>|<\|"\|>|\Z)',
+    re.DOTALL,
+)
+_DEFINITION = re.compile(r"^(?:(?:async )?def|class) +(\w+)|^(\w+) *= *lambda\b", re.MULTILINE)
+
+
+def last_code(episode: Text, problem: Problem) -> str:
+    """The part of an episode to judge. Where functions are tested, a later call or test does not replace them."""
+    parts = list(_parts_of_text(episode) if isinstance(episode, str) else _parts_of_messages(episode))
+    if len(parts) < 2:
+        return "".join(parts)
+    programs = [(part, code) for part in reversed(parts) if (code := extract_code(part, problem.language))]
+    if problem.tests is not None and problem.language is Language.PYTHON:
+        programs.sort(key=lambda found: not _defines(found[1], problem))
+    return programs[0][0] if programs else ""
+
+
+def _defines(code: str, problem: Problem) -> bool:
+    """Whether code defines a name that the tests use."""
+    used = {*re.findall(r"\w+", f"{problem.tests} {problem.entry_point}")}
+    return any((found[1] or found[2]) in used for found in _DEFINITION.finditer(code))
+
+
+def _parts_of_messages(messages: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    for message in messages:
+        if message.get("role", "assistant") != "assistant":
+            continue
+        content = message.get("content")
+        yield content if isinstance(content, str) else "".join(part.get("text") or "" for part in content or ())
+        for call in message.get("tool_calls") or ():
+            arguments = call.get("function", call).get("arguments")
+            yield from _code_arguments(arguments if isinstance(arguments, str) else json.dumps(arguments, default=str))
+
+
+def _parts_of_text(text: str) -> Iterator[str]:
+    for turn in _turns(text):
+        call = _TOOL_CALL.search(turn, answer_start(turn) or 0)
+        if call is None or _is_in_fence(turn, 0, call.start()):
+            yield _TO_THE_USER.sub("", turn)
+        else:
+            yield turn[: call.start()]
+            yield from _code_arguments(turn[call.start() :])
+
+
+def _turns(text: str) -> Iterator[str]:
+    """The assistant's turns in a text that begins with one."""
+    start = position = fences = 0
+    while other := _OTHERS_BEGIN.search(text, position):
+        fences += len(_FENCE.findall(text, position, other.start()))
+        position = other.end()
+        if _is_own_text(text, other, in_fence=fences % 2 == 1):
+            continue
+        end = _end_of_other(text, other)
+        if end is None and other["bare"]:
+            break  # a word, since every header of another role has one of the assistant after it
+        yield text[start : other.start()]
+        if end is None:
+            return
+        start, position, fences = end, end, 0
+    yield text[start:]
+
+
+def _is_own_text(text: str, mark: re.Match[str], *, in_fence: bool) -> bool:
+    """Whether what looks like the beginning of another's turn is a word or a string in the assistant's."""
+    if mark["bare"]:
+        return in_fence and not text.startswith("<tool_response>", mark.end())
+    before = text[max(0, mark.start() - 200) : mark.start()].rpartition("\n")[2].replace("```", "")
+    is_string = any(before.count(quote) % 2 for quote in ('"', "'")) and in_fence
+    return is_string or before.count("`") % 2 == 1
+
+
+def _end_of_other(text: str, begin: re.Match[str]) -> int | None:
+    if begin["tag"]:
+        end = text.find(closing := f"</{begin['tag']}>", begin.end())
+        return None if end < 0 else end + len(closing)
+    found = (_BARE_ASSISTANT if begin["bare"] else _ASSISTANT_BEGINS).search(text, begin.end())
+    return None if found is None else found.end()
+
+
+def _is_in_fence(text: str, start: int, place: int) -> bool:
+    return len(_FENCE.findall(text, start, place)) % 2 == 1
+
+
+def _code_arguments(calls: str) -> Iterator[str]:
+    for found in _ARGUMENT.finditer(calls):
+        with suppress(ValueError):  # an escape that does not exist, so no tool got this code
+            yield _unquoted(found["quoted"]) if found["quoted"] else found["raw"]
+
+
+def _unquoted(string: str) -> str:
+    """The value of a string of JSON, or of one in single quotes as Python writes it."""
+    if string[0] == '"':
+        return str(json.loads(string, strict=False))
+    return string[1:-1].encode("latin-1", "backslashreplace").decode("unicode_escape")

@@ -1,0 +1,83 @@
+"""The keywords of a reward function that hold for all rows, among the many that trainers pass."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from dataclasses import dataclass, field, fields, replace
+from functools import cache
+from typing import Any
+
+from halo_forge.errors import UserError, closest, quote
+from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
+from halo_forge.problems.rows import JUDGING_KEYS, read_row
+from halo_forge.types import JSONObject, Problem, Verdict
+
+_log = logging.getLogger(__name__)
+
+_DEFAULTS = JUDGING_KEYS - set(TEST_KEYS)
+_MEANT = {**FORMAT.other_names, "timeout": "time_limit", "lang": "language", "continuous": "partial_credit"}
+_OF_TRAINERS = frozenset({"reward_router_address", "sandbox_fusion_url", "memory_limit_mb", "evaluation"})
+_MIN_SIMILARITY = 0.8
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """How rewards are given.
+
+    Attributes:
+        partial_credit: reward the share of passed tests.
+        no_verdict: the reward of an answer without a verdict; ``None`` gives none.
+        allow_in_process: accept problems whose tests run in the answer's own process.
+        defaults: keys of a problem, for rows that lack them.
+    """
+
+    partial_credit: bool = False
+    no_verdict: float | None = None
+    allow_in_process: bool = False
+    defaults: JSONObject = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, keywords: Mapping[str, Any]) -> Settings:
+        """The settings among a call's keywords.
+
+        Raises:
+            UserError: a keyword looks like a misspelt setting.
+        """
+        for name in keywords.keys() - _OWN - _DEFAULTS - _OF_TRAINERS:
+            if isinstance(keywords[name], str | int | float):  # a trainer's own are objects: its state, a tokenizer
+                _refuse_if_misspelt(name)
+        own = {name: keywords[name] for name in keywords.keys() & _OWN}
+        if not isinstance(own.get("no_verdict"), int | float | None):
+            raise UserError(f"no_verdict is {own['no_verdict']!r}; give a number, or leave it out")
+        return cls(**own, defaults={name: keywords[name] for name in keywords.keys() & _DEFAULTS})
+
+    def problem(self, row: Mapping[str, Any]) -> Problem:
+        """The problem of a row that has tests.
+
+        Raises:
+            UserError: the row is invalid, or an answer could forge its verdict.
+        """
+        problem = read_row(row, self.defaults)
+        if problem.in_process and not self.allow_in_process:
+            raise UserError(
+                "a problem's tests run in the answer's own process, where training can learn to forge the verdict; "
+                "leave such problems out, or pass allow_in_process=True"
+            )
+        return problem if self.partial_credit else replace(problem, stop_at_first_failure=True)
+
+    def reward(self, verdict: Verdict) -> float | None:
+        """The reward for a verdict."""
+        score = verdict.partial_score if self.partial_credit else verdict.score
+        return float(self.no_verdict) if score is None and self.no_verdict is not None else score
+
+
+_OWN = frozenset(setting.name for setting in fields(Settings)) - {"defaults"}
+
+
+@cache  # so that it warns once
+def _refuse_if_misspelt(name: str) -> None:
+    meant = _MEANT.get(name) or closest(name, sorted(_OWN | _DEFAULTS), cutoff=_MIN_SIMILARITY)
+    if meant in _OWN | _DEFAULTS:
+        raise UserError(f"{quote(name)} is no setting of the reward; did you mean {quote(str(meant))}?")
+    _log.warning("%s is no setting of halo-forge's reward, and is ignored", quote(name))
