@@ -1,82 +1,162 @@
-"""Implements `data check`, which judges the reference solutions and the submissions of a set."""
+"""Implements `data check`: shows the progress and the findings of an audit."""
 
 from __future__ import annotations
 
+import os
+import time
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
 
+from rich import progress as bars
+
+from halo_forge.audit.problem import Finding, ProblemAudit
+from halo_forge.audit.run import AuditFiles, audit_set, worth_keeping
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.options import given
 from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.verbs.tools import CheckOptions
-from halo_forge.errors import UserError
+from halo_forge.errors import Cancelled, UserError, quote_path
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.report.progress import Display
+from halo_forge.report.terminal import plain_table, pluralise
 from halo_forge.runs.judging import open_judging
+from halo_forge.runs.outputs import file_or_in_folder, safe_name
 from halo_forge.runs.spec import JudgingSettings
-from halo_forge.runs.submissions import JudgedSubmission, SubmissionJudge
-from halo_forge.types import Outcome, Sample
-from halo_forge.verifiers.verdict import judge
+from halo_forge.types import Outcome
+
+_LINE_EVERY_S = 10.0
+_LONGEST_EXAMPLE = 120  # characters
+_TITLES = {
+    Finding.NOT_JUDGED: "could not be judged",
+    Finding.NO_TESTS: "no tests",
+    Finding.REFERENCE_FAILS: "the reference fails",
+    Finding.FLAKY: "the reference is flaky",
+    Finding.EMPTY_PASSES: "an empty answer passes",
+    Finding.CONSTANT_PASSES: "a constant passes",
+    Finding.WRONG_SUBMISSION_PASSES: "a wrong submission passes",
+    Finding.RIGHT_SUBMISSION_FAILS: "a right submission fails",
+    Finding.MUTANTS_PASS: "most mutants pass",
+    Finding.NEEDS_CHECKER: "seems to need a checker",
+}
 
 
 def check_set(options: CheckOptions) -> int:
-    """Judge every reference solution, and every submission with a published verdict; returns the exit status."""
-    problems = load_problems(options.problem_set, options.limit)
-    usable = [problem for problem in problems.problems if problem.fault is None]
-    solutions = [
-        (problem, Sample(problem.id, 0, problem.solution, form=problem.solution_form))
-        for problem in usable
-        if problem.solution is not None
-    ]
-    submissions = [(problem, submission) for problem in usable for submission in problem.submissions]
-    faults = [problem for problem in problems.problems if problem.fault is not None]
-    if not (solutions or submissions or faults):
-        raise UserError(f"no problem of {options.problem_set} has a reference solution to check ('solution')")
-    for problem in faults:
-        _show(f"{problem.id}: {Outcome.JUDGE_ERROR.value}", str(problem.fault))
+    """Audit a set; returns the exit status."""
     settings = JudgingSettings(**given(options, JudgingSettings.model_fields))
-    with (
-        stoppable() as cancel,
-        open_judging(problems, settings, Display(err()), cancel) as judging,
-        ThreadPoolExecutor(judging.workers) as pool,
+    if options.output is not None and Path(options.output).resolve() in (
+        Path(options.problem_set).resolve(),
+        Path("-").resolve(),
     ):
-        verdicts = list(pool.map(lambda pair: judge(judging.verifier, *pair), solutions))
-        for verdict in verdicts:
-            if not verdict.passed:
-                _show(f"{verdict.problem_id}: {verdict.outcome.value}", verdict.detail)
-        submission_judge, judged = SubmissionJudge(judging.verifier), []
-        for one in pool.map(lambda pair: submission_judge.judge(*pair), submissions):
-            judged.append(one)
-            if one.verdict is not None and not one.agrees:
-                _show(f"{one.problem_id} {one.submission.name}: {one.difference}", one.verdict.detail)
-    passed = sum(verdict.passed for verdict in verdicts)
-    if verdicts:
-        out().print(f"{passed} of {len(verdicts)} reference solutions pass")
-    if without := sum(problem.solution is None and not problem.submissions for problem in usable):
-        note(f"{without} problems have no reference solution")
-    all_agree = _sum_up(judged, problems)
-    verdicts += (one.verdict for one in judged if one.verdict is not None)
-    if faults or any(verdict.outcome is Outcome.JUDGE_ERROR for verdict in verdicts):
+        raise UserError(f"--output {quote_path(options.output)}: name a new file for the ids, such as keep.txt")
+    problems = load_problems(options.problem_set, options.limit, shuffle=options.shuffle)
+    with stoppable() as cancel, open_judging(problems, settings, Display(err()), cancel) as judging:
+        files = _files(options.output, problems)
+        try:
+            with _progress(len(problems.problems)) as show:
+                audits = audit_set(judging, files, show, cancel, with_mutants=options.mutants, fresh=options.fresh)
+        except Cancelled:
+            note("stopped; the same command goes on from here")
+            raise
+    for audit in audits:
+        _show_failures(audit)
+    _show_counts(audits, problems)
+    _show_findings(audits)
+    if files is not None:
+        out().print(f"ids      {files.ids} (for --only)\ndetails  {files.lines}", soft_wrap=True)
+    found = {finding for audit in audits for finding in audit.findings}
+    if Finding.NOT_JUDGED in found:
         err().print("some could not be judged; the lines above, or halo-forge doctor, may say why")
         return NOT_DONE
-    return 0 if passed == len(solutions) and all_agree else 1
+    return int(bool(found & {Finding.REFERENCE_FAILS, Finding.FLAKY}) or any(one.submissions_differ for one in audits))
 
 
-def _show(heading: str, detail: str) -> None:
-    out().print(heading, style="bold red", soft_wrap=True)
-    if detail:
-        out().print(detail, soft_wrap=True)
+def _files(output: str | None, problems: ProblemSet) -> AuditFiles | None:
+    name = f"{safe_name(problems.name)}.keep.txt"
+    if output is not None:
+        return AuditFiles.at(file_or_in_folder(output, name))
+    folder = Path("results")
+    if not os.access(folder if folder.exists() else folder.parent, os.W_OK) or folder.is_file():
+        note("note: results/ cannot be written to, so nothing is kept; --output names another place")
+        return None
+    return AuditFiles.at(folder / name)
 
 
-def _sum_up(judged: list[JudgedSubmission], problems: ProblemSet) -> bool:
-    """Print the counts of the submissions; returns whether all that were run got their verdicts."""
-    run = [one for one in judged if one.verdict is not None]
-    differing = [one for one in run if not one.agrees]
-    if judged:
-        out().print(f"{len(run) - len(differing)} of {len(run)} submissions get their published verdict")
-    for why, count in Counter(one.skipped for one in judged if one.verdict is None).items():
+@contextmanager
+def _progress(total: int) -> Iterator[Callable[[int, int], None]]:
+    """A function that shows how many problems are done: as a bar on a terminal, otherwise as a line now and then."""
+    console = err()
+    columns = (bars.BarColumn(30), bars.MofNCompleteColumn(), "{task.description}", bars.TimeRemainingColumn())
+    bar = bars.Progress(*columns, console=console, transient=True)
+    task = bar.add_task("", total=total)
+    line_at: float | None = None
+
+    def show(done: int, flawed: int) -> None:
+        nonlocal line_at
+        if line_at is None:
+            line_at = time.monotonic()
+            if done:
+                note(f"going on: {done} of {total} problems are audited already; --fresh audits them again")
+            if console.is_terminal:
+                bar.reset(task, completed=done)  # so that they do not count for the pace
+                bar.start()
+        bar.update(task, completed=done, description=f"problems, {flawed} with a finding")
+        if not console.is_terminal and time.monotonic() - line_at >= _LINE_EVERY_S:
+            line_at = time.monotonic()
+            note(f"audited {done}/{total}, {flawed} with a finding")
+
+    try:
+        yield show
+    finally:
+        if console.is_terminal:
+            bar.stop()
+
+
+def _show_failures(audit: ProblemAudit) -> None:
+    """The verdicts that are not what the set says."""
+    headings = {
+        Finding.NOT_JUDGED: Outcome.JUDGE_ERROR.value,
+        Finding.REFERENCE_FAILS: "".join(audit.reference[:1]),
+        Finding.FLAKY: f"flaky ({', then '.join(audit.reference)})",
+    }
+    failures = [(f"{audit.id}: {headings[kind]}", why) for kind, why in audit.findings.items() if kind in headings]
+    failures += [(f"{audit.id} {one.name}: {one.difference}", one.detail) for one in audit.submissions_differ]
+    for heading, detail in failures:
+        out().print(heading, style="bold red", soft_wrap=True)
+        if detail:
+            out().print(detail, soft_wrap=True)
+
+
+def _show_counts(audits: Sequence[ProblemAudit], problems: ProblemSet) -> None:
+    if references := [set(audit.reference) == {Outcome.ACCEPTED} for audit in audits if audit.reference]:
+        out().print(f"{sum(references)} of {len(references)} reference solutions pass")
+    agreeing = sum(audit.submissions_agree for audit in audits)
+    if submissions := agreeing + sum(len(audit.submissions_differ) for audit in audits):
+        out().print(f"{agreeing} of {submissions} submissions get their published verdict")
+    if mutated := [audit for audit in audits if audit.mutants_missed is not None]:
+        caught = sum(audit.mutants_caught or 0 for audit in mutated)
+        total = caught + sum(len(audit.mutants_missed or ()) for audit in mutated)
+        out().print(f"{caught} of {total} mutants of {pluralise(len(mutated), 'Python reference')} are caught")
+    usable = [problem for problem in problems.problems if problem.fault is None]
+    if without := sum(problem.solution is None and not problem.submissions for problem in usable):
+        note(f"{without} problems have no reference solution, so nothing shows that their tests can be passed")
+    for why, count in Counter(why for audit in audits for why in audit.submissions_skipped).items():
         note(f"submissions that were not run because they are {why}: {count}")
-    by_time = {one.problem_id for one in differing if one.may_be_too_slow}
-    if any(problem.id in by_time and problem.limits.cpu_s is None for problem in problems.problems):
+    by_time = {audit.id for audit in audits if any(one.may_be_too_slow for one in audit.submissions_differ)}
+    if any(problem.id in by_time and problem.limits.cpu_s is None for problem in usable):
         note("some of these problems state no time limit, so the run's applied; --time-limit sets it")
-    return not differing
+
+
+def _show_findings(audits: Sequence[ProblemAudit]) -> None:
+    table = plain_table("finding", "problems", "for example")
+    table.columns[0].no_wrap, table.columns[1].justify, table.columns[2].overflow = True, "right", "fold"
+    for finding, title in _TITLES.items():
+        if found := [audit for audit in audits if finding in audit.findings]:
+            why = found[0].findings[finding].partition("\n")[0][:_LONGEST_EXAMPLE]
+            table.add_row(title, str(len(found)), f"{found[0].id}: {why}")
+    if table.rows:
+        out().print()
+        out().print(table)
+    out().print()
+    out().print(f"{len(worth_keeping(audits))} of {pluralise(len(audits), 'problem')} worth keeping", style="bold")

@@ -43,10 +43,13 @@ def show(
 
 
 CHECK_HELP = """\
-Judge the reference solutions of a set: all should pass.
+Audit a set: do its references pass, and do its tests catch wrong answers?
 
-Exit status: 0 all pass, 1 some do not, 2 a mistake in the command or its files, 3 something could not be judged,
-130 stopped.
+Each reference is judged twice. An empty answer, a constant and the set's own submissions are judged too. The ids of the
+problems without a finding are written to a file for `benchmark run --only`. The same command resumes an audit.
+
+Exit status: 0 all references pass, 1 some do not or a submission's verdict is not the published one, 2 a mistake in the
+command or its files, 3 something could not be judged, 130 stopped.
 """
 
 
@@ -55,6 +58,21 @@ class CheckOptions:
     """The options as given; ``None`` stands for the default."""
 
     problem_set: Set
+    mutants: Annotated[
+        bool, typer.Option("--mutants", help="Also judge up to 20 small changes of each Python reference.")
+    ] = False
+    output: Annotated[
+        str | None,
+        typer.Option(
+            "--output",
+            "-o",
+            metavar="FILE",
+            parser=options.typed_path,
+            help="The file for the ids worth keeping.",
+            show_default="results/SET.keep.txt",
+        ),
+    ] = None
+    fresh: Annotated[bool, typer.Option("--fresh", help="Audit every problem again.")] = False
     verifier: options.Verifier = "auto"
     time_limit: options.TimeLimit = None
     memory_limit: options.MemoryLimit = None
@@ -63,6 +81,7 @@ class CheckOptions:
     workers: options.Workers = None
     cluster: options.Cluster = None
     limit: options.Limit = None
+    shuffle: options.Shuffle = None
     unsafe: options.Unsafe = False
 
 

@@ -1,0 +1,106 @@
+"""Small changes to a Python program, each of which good tests should notice.
+
+Limits: some changes leave the behaviour as it is, so even perfect tests miss a few.
+"""
+
+from __future__ import annotations
+
+import ast
+import random
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+_OTHER: dict[type, type] = {
+    ast.Add: ast.Sub,
+    ast.Sub: ast.Add,
+    ast.Mult: ast.Add,
+    ast.Div: ast.Mult,
+    ast.FloorDiv: ast.Mult,
+    ast.Mod: ast.FloorDiv,
+    ast.Pow: ast.Mult,
+    ast.LShift: ast.RShift,
+    ast.RShift: ast.LShift,
+    ast.BitAnd: ast.BitOr,
+    ast.BitOr: ast.BitAnd,
+    ast.BitXor: ast.BitOr,
+    ast.And: ast.Or,
+    ast.Or: ast.And,
+    ast.Lt: ast.LtE,
+    ast.LtE: ast.Lt,
+    ast.Gt: ast.GtE,
+    ast.GtE: ast.Gt,
+    ast.Eq: ast.NotEq,
+    ast.NotEq: ast.Eq,
+    ast.In: ast.NotIn,
+    ast.NotIn: ast.In,
+    ast.Is: ast.IsNot,
+    ast.IsNot: ast.Is,
+}
+_OTHER_FUNCTION = {"min": "max", "max": "min", "any": "all", "all": "any"}
+_LARGEST_CHANGED = 100  # larger numbers are mostly sizes and infinities, for which one more does as well
+_NEVER_RUN = ("annotation", "returns", "decorator_list")
+_SHOWN = 60
+
+
+@dataclass(frozen=True, slots=True)
+class Mutant:
+    source: str
+    change: str  # for example ``line 3: a < b -> a <= b``
+
+
+def mutants(tree: ast.Module, most: int, *, first_line: int = 1, runs_as_main: bool = True) -> list[Mutant]:
+    """At most so many mutants, always the same ones for a program.
+
+    Args:
+        first_line: earlier lines stay as they are.
+        runs_as_main: whether the code under ``if __name__ == "__main__"`` runs.
+    """
+    changes = [
+        (node, *change)
+        for node in _nodes(tree, runs_as_main=runs_as_main)
+        if getattr(node, "lineno", 0) >= first_line
+        for change in _changes(node)
+    ]
+    found = []
+    for index in sorted(random.Random(0).sample(range(len(changes)), min(most, len(changes)))):
+        node, name, value = changes[index]
+        before, original = _shown(node), getattr(node, name)
+        setattr(node, name, value)
+        found.append(Mutant(ast.unparse(tree), f"line {getattr(node, 'lineno', 0)}: {before} -> {_shown(node)}"))
+        setattr(node, name, original)
+    return found
+
+
+def _nodes(node: ast.AST, *, runs_as_main: bool) -> Iterator[ast.AST]:
+    if isinstance(node, ast.If) and "__name__" in ast.unparse(node.test):
+        children = list[ast.AST](node.body if runs_as_main else [])
+    else:
+        yield node
+        values = (value for name, value in ast.iter_fields(node) if name not in _NEVER_RUN)
+        listed = (one for value in values for one in (value if isinstance(value, list) else [value]))
+        children = [one for one in listed if isinstance(one, ast.AST) and not isinstance(one, ast.Assert)]
+    for child in children:
+        yield from _nodes(child, runs_as_main=runs_as_main)
+
+
+def _changes(node: ast.AST) -> Iterator[tuple[str, object]]:
+    """A field of the node with another value for it."""
+    match node:
+        case ast.BinOp(op=op) | ast.AugAssign(op=op) | ast.BoolOp(op=op) if type(op) in _OTHER:
+            yield "op", _OTHER[type(op)]()
+        case ast.Compare(ops=ops):
+            for at, comparison in enumerate(ops):
+                yield "ops", [*ops[:at], _OTHER[type(comparison)](), *ops[at + 1 :]]
+        case ast.UnaryOp(op=ast.Not(), operand=operand):
+            yield "operand", ast.UnaryOp(ast.Not(), operand)
+        case ast.Constant(value=bool(value)):
+            yield "value", not value
+        case ast.Constant(value=int(value)) if value <= _LARGEST_CHANGED:
+            yield "value", value + 1
+        case ast.Call(func=ast.Name(id=name)) if name in _OTHER_FUNCTION:
+            yield "func", ast.Name(_OTHER_FUNCTION[name], ast.Load())
+
+
+def _shown(node: ast.AST) -> str:
+    text = ast.unparse(node)
+    return text if len(text) <= _SHOWN else f"{text[: _SHOWN - 1]}…"

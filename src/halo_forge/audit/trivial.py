@@ -1,0 +1,76 @@
+"""Answers that solve nothing: an empty one, and those that always give the same result.
+
+Limits: a constant is found only for programs that print, and for Python functions whose tests compare with a literal or
+take a truth value.
+"""
+
+from __future__ import annotations
+
+import ast
+import copy
+import re
+from collections import Counter
+from collections.abc import Iterator
+
+from halo_forge.types import Problem
+
+_LONGEST_CONSTANT = 1 << 20  # characters
+_CALLED = re.compile(r"(?:(\w+)\(\)\.)?(\w+)")  # f, or Solution().f
+_EQUALITY = ("assertEqual", "assertEquals", "assertIs", "assertAlmostEqual", "assertListEqual", "assertCountEqual")
+
+
+def parsed(source: str) -> ast.Module | None:
+    """The syntax tree of Python source; ``None`` if it has none."""
+    try:
+        return ast.parse(source)
+    except (SyntaxError, ValueError, RecursionError, MemoryError):
+        return None
+
+
+def constant_output(problem: Problem) -> str | None:
+    """The commonest expected output. ``None`` if no case has input, because a constant is then the right answer."""
+    if not any(case.stdin.strip() for case in problem.cases):
+        return None
+    outputs = Counter(case.expected_output for case in problem.cases if len(case.expected_output) <= _LONGEST_CONSTANT)
+    return outputs.most_common(1)[0][0] if outputs else None
+
+
+def constant_results(tests: str) -> list[str]:
+    """Python expressions for the results that have the best chance with these tests."""
+    tree = parsed(tests)
+    expected = Counter(() if tree is None else _expected_literals(tree))
+    return [expected.most_common(1)[0][0]] if expected else ["True", "False"]
+
+
+def returning(result: str, problem: Problem, reference: ast.Module | None) -> str | None:
+    """A program whose functions do nothing but return `result`; ``None`` if their names are not known."""
+    if reference is not None:
+        tree = copy.deepcopy(reference)
+        for node in ast.walk(tree):
+            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+                node.body = ast.parse("pass" if node.name == "__init__" else f"return {result}").body
+        return ast.unparse(tree)
+    if (called := _CALLED.fullmatch(problem.entry_point or "")) is None:
+        return None
+    function = f"def {called[2]}(*args, **kwargs): return {result}"
+    return function if called[1] is None else f"class {called[1]}:\n    {function}"
+
+
+def _expected_literals(tests: ast.Module) -> Iterator[str]:
+    for node in ast.walk(tests):
+        match node:
+            case ast.Assert(test=ast.Compare(left=left, ops=[ast.Eq() | ast.Is()], comparators=[right])):
+                yield from _literal(right, left)
+            case ast.Call(func=ast.Attribute(attr=name), args=[left, right, *_]) if name in _EQUALITY:
+                yield from _literal(right, left)
+
+
+def _literal(*sides: ast.expr) -> Iterator[str]:
+    """The first side that is a literal."""
+    for side in sides:
+        try:
+            ast.literal_eval(side)
+            yield ast.unparse(side)
+        except (ValueError, TypeError, RecursionError):
+            continue
+        return
