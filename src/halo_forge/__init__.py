@@ -8,18 +8,32 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from halo_forge.api import compare, run, score
+    from halo_forge.api import compare, decide, run, score
     from halo_forge.comparison import Comparison, Leaderboard
+    from halo_forge.comparison.decision import Decision
     from halo_forge.errors import HaloForgeError, UserError
     from halo_forge.judge import Judge
     from halo_forge.result import Result
 
 __version__ = "0.1.0"
 
-__all__ = ["Comparison", "HaloForgeError", "Judge", "Leaderboard", "Result", "UserError", "compare", "run", "score"]
+__all__ = [
+    "Comparison",
+    "Decision",
+    "HaloForgeError",
+    "Judge",
+    "Leaderboard",
+    "Result",
+    "UserError",
+    "compare",
+    "decide",
+    "run",
+    "score",
+]
 
 _MODULES = {
     "Comparison": "comparison",
+    "Decision": "comparison.decision",
     "HaloForgeError": "errors",
     "Judge": "judge",
     "Leaderboard": "comparison",

@@ -13,22 +13,26 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, get_args
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypeVar, get_args
 
 from halo_forge.errors import UserError
 from halo_forge.models.function import ModelFunction
 from halo_forge.report.notebook import open_display
 from halo_forge.result import Result
 from halo_forge.runs.child import execute_in_child
+from halo_forge.runs.decide_settings import NOT_FOR_DECIDE, DecideSettings
 from halo_forge.runs.events import Event, Listener, Note
 from halo_forge.runs.fields import PathName, ks_as_given, parse_metrics
 from halo_forge.runs.spec import RunSettings, RunSpec, ScoreSettings
 
 if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
+    from halo_forge.comparison.decision import Decision
 
 PathLike = str | os.PathLike[str]
 Prompts = PathLike | Iterable[Mapping[str, Any]]
+Contender = PathLike | ModelFunction | Result
+_Returned = TypeVar("_Returned")
 _Keywords = ParamSpec("_Keywords")
 
 
@@ -44,6 +48,17 @@ class _Score(Protocol[_Keywords]):
     ) -> Result: ...
 
 
+class _Decide(Protocol[_Keywords]):
+    def __call__(
+        self,
+        baseline: Contender,
+        candidate: Contender,
+        prompts: Prompts,
+        *_: _Keywords.args,
+        **settings: _Keywords.kwargs,
+    ) -> Decision: ...
+
+
 def _like_run(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Result]], _Run[_Keywords]]:
     """Give a function the fields of `settings` as its keywords, for type checkers and editors."""
     return lambda function: _with_keywords(function, settings)
@@ -54,7 +69,14 @@ def _like_score(settings: Callable[_Keywords, object]) -> Callable[[Callable[...
     return lambda function: _with_keywords(function, settings)
 
 
-def _with_keywords(function: Callable[..., Result], settings: Any) -> Callable[..., Result]:
+def _like_decide(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Decision]], _Decide[_Keywords]]:
+    """See `_like_run`."""
+    return lambda function: _with_keywords(function, settings, NOT_FOR_DECIDE)
+
+
+def _with_keywords(
+    function: Callable[..., _Returned], settings: Any, without: Sequence[str] = ()
+) -> Callable[..., _Returned]:
     """The same at run time, where `help` and notebooks look."""
     signature = inspect.signature(function)
     *own, _ = signature.parameters.values()
@@ -63,6 +85,7 @@ def _with_keywords(function: Callable[..., Result], settings: Any) -> Callable[.
             name, inspect.Parameter.KEYWORD_ONLY, default=field.default, annotation=_plain(field.annotation)
         )
         for name, field in settings.model_fields.items()
+        if name not in without
     )
     function.__signature__ = signature.replace(parameters=[*own, *keywords])  # type: ignore[attr-defined]
     return function
@@ -141,6 +164,24 @@ def compare(
         )
 
 
+@_like_decide(DecideSettings)
+def decide(baseline: Contender, candidate: Contender, prompts: Prompts, **settings: Any) -> Decision:
+    """Sample two models only until their difference is settled, as ``halo-forge benchmark decide`` does.
+
+    The keywords are its options. Each model is what `run` takes; one of them may be a result or its file. Functions
+    can only be resumed if `model_name` names both models.
+
+    Raises:
+        UserError: a mistake in the arguments or their files.
+        HaloForgeError: too many samples are missing for a decision. The others are kept.
+    """
+    from halo_forge.runs.decide import decide as decided  # takes numpy and scipy
+
+    with _errors_about_keywords(), _listening() as listener:
+        checked = DecideSettings(**{name: value for name, value in settings.items() if value is not None})
+        return decided([baseline, candidate], prompts, checked, listener, threading.Event())
+
+
 def _execute(**fields: Any) -> Result:
     with _errors_about_keywords(), _listening() as listener:
         spec = RunSpec(**{name: value for name, value in fields.items() if value is not None})
@@ -177,6 +218,6 @@ def _about_keywords(message: str) -> str:
         field = RunSpec.model_fields.get(name)
         if name == "force" or (field is not None and field.default is False):
             return f"{name}=True"
-        return name if field is not None or name in ("baseline", "require", "margin") else found[0]
+        return name if field is not None or name in ("baseline", "require", "margin", "max_samples") else found[0]
 
     return _OPTION.sub(keyword, message)

@@ -17,7 +17,7 @@ from halo_forge import __version__
 from halo_forge.cli import NOT_DONE, STOPPED, USERS_MISTAKE
 from halo_forge.cli.options import command
 from halo_forge.cli.terminal import err
-from halo_forge.cli.verbs import benchmark, serve, tools, training
+from halo_forge.cli.verbs import benchmark, decide, serve, tools, training
 from halo_forge.errors import Cancelled, HaloForgeError, UserError
 
 _STDOUT = 1
@@ -49,6 +49,7 @@ benchmarks.command("merge", help=benchmark.MERGE_HELP)(command(benchmark.MergeOp
 benchmarks.command("compare", help=benchmark.COMPARE_HELP)(
     command(benchmark.CompareOptions, "comparing:compare_results")
 )
+benchmarks.command("decide", help=decide.DECIDE_HELP)(command(decide.DecideOptions, "deciding:decide_between"))
 benchmarks.command("report", help=benchmark.REPORT_HELP)(command(benchmark.ReportOptions, "reporting:report_results"))
 sft.command("train", help=training.SFT_HELP)(command(training.SftOptions, "sft_training:run_sft"))
 raft.command("train", help=training.RAFT_HELP)(command(training.RaftTrainOptions, "raft_run:run_raft"))

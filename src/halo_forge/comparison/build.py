@@ -72,11 +72,14 @@ def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
 def _candidate(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, alpha: float) -> Candidate:
     from halo_forge.comparison import margin  # imports numpy, which most commands do without
 
+    is_sign_shown = pair.p_value is not None and pair.p_value <= alpha
+    if pair.look_alpha is not None:  # the p-value allows for the looks already
+        alpha *= pair.look_alpha / _LEVEL
     low, high = margin.margin_interval(gaps, alpha)
     # On which side of 0 the difference lies is the paired test's to say, so that the gate never contradicts it.
     if pair.direction is Direction.NOT_DISTINGUISHABLE:
         low, high = min(low, 0.0), max(high, 0.0)
-    elif pair.p_value is not None and pair.p_value <= alpha:
+    elif is_sign_shown:
         is_better = pair.direction is Direction.BETTER
         low, high = (max(low, _NEAR_0), high) if is_better else (low, min(high, -_NEAR_0))
     found = Candidate(pair.a, rule.outcome(low, high), pair.difference, low, high)
@@ -160,7 +163,8 @@ def _pair(a: Result, b: Result, names: Sequence[str], k: int) -> Pair:
         return Pair(a.name, b.name, why_not="they have no problem in common")
     ours, theirs = [a.problems[name] for name in names], [b.problems[name] for name in names]
     counts_a, counts_b = [(x.n, x.c) for x in ours], [(x.n, x.c) for x in theirs]
-    found = difference(counts_a, counts_b, k)
+    share = _share_of_level(a, b)
+    found = difference(counts_a, counts_b, k, _LEVEL * share)
     reruns = [rerun_standard_error(counts, k) for counts in (counts_a, counts_b)]
     rates = [(x.c * y.n, y.c * x.n) for x, y in zip(ours, theirs, strict=True)]
     return Pair(
@@ -171,7 +175,8 @@ def _pair(a: Result, b: Result, names: Sequence[str], k: int) -> Pair:
         low=found.low,
         high=found.high,
         rerun_se=None if None in reruns else math.hypot(*(se for se in reruns if se is not None)),
-        p_value=found.p_value,
+        p_value=min(1.0, found.p_value / share),
+        look_alpha=None if share == 1 else _LEVEL * share,
         method=found.method,
         smallest_gap=found.smallest_gap,
         problems_needed=found.problems_needed,
@@ -181,6 +186,12 @@ def _pair(a: Result, b: Result, names: Sequence[str], k: int) -> Pair:
         gained=_changes(names, ours, theirs, gained=True),
         lost=_changes(names, ours, theirs, gained=False),
     )
+
+
+def _share_of_level(*results: Result) -> float:
+    """The share of the 5% that is left for results that were stopped at one of several planned looks; else 1."""
+    levels = (result.setting("looks", "alpha") for result in results)
+    return min((level / _LEVEL for level in levels if isinstance(level, float) and 1e-9 < level < _LEVEL), default=1.0)
 
 
 def _changes(

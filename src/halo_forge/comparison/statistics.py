@@ -53,8 +53,10 @@ class Difference:
     problems_needed: int | None
 
 
-def difference(a: Counts, b: Counts, k: int) -> Difference:
+def difference(a: Counts, b: Counts, k: int, alpha: float = _ALPHA) -> Difference:
     """All statistics for one pair. Needs at least one problem, and at least k samples of each.
+
+    The interval errs in a share `alpha` of all cases.
 
     Raises:
         ValueError: the numbers of problems differ or are 0, or n < k for any problem.
@@ -66,7 +68,7 @@ def difference(a: Counts, b: Counts, k: int) -> Difference:
     gaps = [x - y for x, y in zip(values_a, values_b, strict=True)]
     value = math.fsum(gaps) / len(gaps)
     p, method = sign_flip(a, b, k)
-    low, high = interval(values_a, values_b)
+    low, high = interval(values_a, values_b, alpha)
     variance = _variance(gaps, value)
     varies = variance > 1e-24  # smaller variances are rounding errors
     return Difference(
@@ -89,8 +91,8 @@ def problems_needed(variance: float, gap: float) -> int | None:
     return math.ceil(needed) if math.isfinite(needed) else None
 
 
-def interval(a: Sequence[float], b: Sequence[float]) -> tuple[float, float] | tuple[None, None]:
-    """95% interval of the mean of ``a - b``: paired t, as in `scipy.stats.ttest_rel`.
+def interval(a: Sequence[float], b: Sequence[float], alpha: float = _ALPHA) -> tuple[float, float] | tuple[None, None]:
+    """95% interval of the mean of ``a - b``: paired t, as in `scipy.stats.ttest_rel`. `alpha` replaces the 5%.
 
     If every problem differs by the same d, t would give an interval of width 0. Instead, the interval assumes that,
     with 95% confidence, at most ``1 - .05**(1/P)`` of all problems behave differently from these P, and that their
@@ -100,12 +102,12 @@ def interval(a: Sequence[float], b: Sequence[float]) -> tuple[float, float] | tu
         return None, None
     gaps = [x - y for x, y in zip(a, b, strict=True)]
     if max(gaps) - min(gaps) <= _ROUNDING:
-        share = 1 - _ALPHA ** (1 / len(gaps))
+        share = 1 - alpha ** (1 / len(gaps))
         return gaps[0] - share * (1 + gaps[0]), gaps[0] + share * (1 - gaps[0])
     from scipy.special import stdtrit  # importing scipy.stats takes a second, and most comparisons do not need it
 
     mean = math.fsum(gaps) / len(gaps)
-    reach = float(stdtrit(len(gaps) - 1, 0.975)) * math.sqrt(_variance(gaps, mean) / len(gaps))
+    reach = float(stdtrit(len(gaps) - 1, 1 - alpha / 2)) * math.sqrt(_variance(gaps, mean) / len(gaps))
     return max(-1.0, mean - reach), min(1.0, mean + reach)
 
 

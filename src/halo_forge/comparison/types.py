@@ -76,6 +76,8 @@ class Pair:
         low, high: 95% interval of the difference for new problems of the same kind.
         rerun_se: standard error of the difference for new samples of the same problems.
         p_holm: `p_value` corrected for the number of pairs; equal to it if there is only one pair.
+        look_alpha: the level of the planned look at which ``benchmark decide`` stopped one of the results. The interval
+            is at that level, and `p_value` is scaled to be held against 5%.
         distinguishable: whether the interval excludes 0 and the corrected p-value is at most 5%.
         smallest_gap: the smallest difference that this many problems detect reliably (in 80% of cases).
         problems_needed: how many problems would reliably detect a true difference of this size.
@@ -94,6 +96,7 @@ class Pair:
     p_value: float | None = None
     p_holm: float | None = None
     method: Method | None = None
+    look_alpha: float | None = None
     distinguishable: bool | None = None
     smallest_gap: float | None = None
     problems_needed: int | None = None

@@ -101,6 +101,7 @@ def _pair(pair: Pair, tested: int) -> JSONObject:
         "p_value": pair.p_value,
         "p_holm": pair.p_holm,
         "method": pair.method,
+        "look_alpha": pair.look_alpha,
         "distinguishable": pair.distinguishable,
         "direction": pair.direction,
         "verdict": verdict(pair),

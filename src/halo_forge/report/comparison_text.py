@@ -75,6 +75,8 @@ def sentence(pair: Pair, pairs: int) -> str:
     if pair.low is not None and pair.high is not None:
         interval = f"95% CI [{format_points(pair.low)}, {format_points(pair.high)}]"
     corrected = f" (Holm, {pairs} pairs)" if pairs > 1 else ""
+    if pair.look_alpha is not None:
+        corrected += ", both allowing for the looks of benchmark decide"
     p = format_p(pair.p_holm)
     p_text = f"paired p {p}" if p.startswith("<") else f"paired p = {p}"
     numbers = f"{format_points(pair.difference)} pts, {interval}, {p_text}{corrected}"
@@ -146,6 +148,8 @@ def _pair_of(comparison: Comparison, one: Row, other: Row) -> Pair:
 def _consequence(pair: Pair, difference: float) -> str:
     if pair.distinguishable:
         return f"{pair.a if difference > 0 else pair.b} is better."
+    if pair.look_alpha is not None:
+        return "Sampling was stopped by a rule, so this says little about a whole run."
     if pair.problems == 1:
         return "One problem says nothing about others."
     if pair.smallest_gap is None:

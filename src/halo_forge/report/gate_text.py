@@ -23,7 +23,7 @@ def gate_lines(comparison: Comparison | Leaderboard) -> list[tuple[GateOutcome, 
 
 
 def _sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: Candidate) -> str:
-    claim, opposite = _claims(rule, baseline)
+    claim, opposite = claims(rule, baseline)
     start = {
         GateOutcome.PASSED: f"{candidate.name} is {claim}",
         GateOutcome.FAILED: f"{candidate.name} is {opposite}",
@@ -43,15 +43,15 @@ def _sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: Cand
             f"{text} The difference is right at the limit, so more data may not decide either; "
             f"about {3 * (pair.problems or 0)} more problems would halve the interval."
         )
-    problems = f"About {pluralise(_rounded_up(candidate.more_problems), 'more problem')} would probably decide it"
+    problems = f"About {pluralise(rounded_up(candidate.more_problems), 'more problem')} would probably decide it"
     if candidate.samples_needed is not None:
-        return f"{text} {problems}, or {_rounded_up(candidate.samples_needed)} samples of each of these problems."
+        return f"{text} {problems}, or {rounded_up(candidate.samples_needed)} samples of each of these problems."
     if pair.rerun_se is None:
         return f"{text} {problems}. More samples may too; estimating that takes {2 * comparison.k} a problem."
     return f"{text} {problems}; more samples of these problems would not."
 
 
-def _claims(rule: Rule, baseline: str) -> tuple[str, str]:
+def claims(rule: Rule, baseline: str) -> tuple[str, str]:
     """The requirement and its opposite, to follow "the model is"."""
     margin = f"{rule.margin_points:g} pts"
     if rule.require is Requirement.EQUIVALENT:
@@ -68,7 +68,7 @@ def _bound(value: float, rule: Rule) -> str:
     return f"{100 * value:+.2f}" if is_close else format_points(value)
 
 
-def _rounded_up(number: int) -> int:
+def rounded_up(number: int) -> int:
     """To two significant digits."""
     unit = int(10 ** max(0, floor(log10(number)) - 1))
     return ceil(number / unit) * unit

@@ -23,6 +23,8 @@ from halo_forge.runs.publish import GO_ON, deliver, publish
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunStore, Scope
 
+PART_OF_A_RUN = "note: these numbers are of the samples asked for"
+
 
 def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Result:
     """Run `spec`, or resume it, and write its result. The quickest checks come first.
@@ -69,5 +71,5 @@ def _is_whole_run(store: RunStore, scope: Scope, listener: Listener) -> bool:
     """Whether all samples of the stored run were asked for. If not, tell the user about the others."""
     if others := sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, store.waiting_keys)):
         kept = f"{others} more of this run are kept, and count when they are asked for again"
-        listener(Note(f"note: these numbers are of the samples asked for; {kept}"))
+        listener(Note(f"{PART_OF_A_RUN}; {kept}"))
     return not others

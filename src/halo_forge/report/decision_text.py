@@ -1,0 +1,111 @@
+"""Shows a `Decision`: in the terminal, as Markdown and as JSON."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+
+from rich.console import Group, RenderableType
+from rich.text import Text
+
+from halo_forge.comparison.decision import Decision
+from halo_forge.comparison.gate import GateOutcome
+from halo_forge.comparison.looks import Evidence, Finding
+from halo_forge.report import comparison_formats
+from halo_forge.report.comparison_text import format_points
+from halo_forge.report.escaping import for_markdown
+from halo_forge.report.gate_text import claims, rounded_up
+from halo_forge.report.terminal import format_percent, plain_table, pluralise, warning
+from halo_forge.types import JSONObject
+
+_COLUMNS = ("look", "problems", "samples each", "difference", "interval", "level")
+
+
+def headline(decision: Decision) -> str:
+    """What is shown, with the difference and its interval."""
+    last = decision.looks[-1]
+    return f"{_claim(decision)}: {format_points(last.difference)} pts at pass@1, {_interval(last)}."
+
+
+def _claim(decision: Decision) -> str:
+    candidate, baseline, question = decision.candidate.name, decision.baseline.name, decision.question
+    if question.rule is not None:
+        claim, opposite = claims(question.rule, baseline)
+        if decision.outcome is GateOutcome.UNDECIDED:
+            return f"Undecided whether {candidate} is {claim}"
+        return f"{candidate} is {claim if decision.passed else opposite}"
+    if decision.finding is Finding.WITHIN_MARGIN:
+        return f"{candidate} is within {question.margin_points:g} pts of {baseline}"
+    if decision.finding is Finding.UNDECIDED:
+        return f"Undecided whether {candidate} is better or worse than {baseline}"
+    return f"{candidate} is {decision.finding} than {baseline}"
+
+
+def _interval(evidence: Evidence) -> str:
+    return f"{format_points(evidence.low)} to {format_points(evidence.high)}"
+
+
+def _sentences(decision: Decision) -> list[str]:
+    """The scores, what the decision took, and what would settle it if it is not settled."""
+    made, last = decision.looks[-1].look, decision.planned[-1]
+    scores = ", ".join(f"{row.result.name} {format_percent(row.pass_at_k[1])}" for row in decision.comparison.rows)
+    lines = [
+        f"pass@1 on {pluralise(made.problems, 'problem')}: {scores}.",
+        f"Stopped at look {len(decision.looks)} of {len(decision.planned)}, after {made.problems * made.samples} of "
+        f"{last.problems * last.samples} samples a model. The intervals of all looks hold together in 95% of runs.",
+    ]
+    if decision.outcome is not GateOutcome.UNDECIDED:
+        return lines
+    why = "More samples of these problems would hardly settle it" if made != last else "All samples are used"
+    if decision.more_problems is not None:
+        return [*lines, f"{why}; it needs about {pluralise(rounded_up(decision.more_problems), 'more problem')}."]
+    advice = "" if decision.question.margin_points else " To show that they are alike, give a margin."
+    return [*lines, f"{why}. It needs more problems, but is too close to say how many.{advice}"]
+
+
+def _rows(decision: Decision) -> list[tuple[str, ...]]:
+    return [
+        (
+            str(number),
+            str(one.look.problems),
+            str(one.look.samples),
+            f"{format_points(one.difference)} pts",
+            _interval(one),
+            f"{100 * one.look.alpha:.2g}%",
+        )
+        for number, one in enumerate(decision.looks, 1)
+    ]
+
+
+def render(decision: Decision) -> RenderableType:
+    """For the terminal."""
+    table = plain_table(*_COLUMNS)
+    for column in table.columns:
+        column.justify = "right"
+    for row in _rows(decision):
+        table.add_row(*row)
+    is_loss = decision.finding is Finding.WORSE if decision.question.rule is None else not decision.passed
+    colour = "yellow" if decision.outcome is GateOutcome.UNDECIDED else "red" if is_loss else "green"
+    warnings = (warning(line) for line in (*decision.comparison.forced, *decision.comparison.caveats))
+    return Group(Text(headline(decision), f"bold {colour}"), "", table, "", *map(Text, _sentences(decision)), *warnings)
+
+
+def to_markdown(decision: Decision) -> str:
+    """For a notebook."""
+    table = "\n".join(f"| {' | '.join(row)} |" for row in (_COLUMNS, ["---:"] * len(_COLUMNS), *_rows(decision)))
+    below = (*_sentences(decision), *decision.comparison.forced, *decision.comparison.caveats)
+    return "\n\n".join((f"**{for_markdown(headline(decision))}**", table, *map(for_markdown, below))) + "\n"
+
+
+def to_json(decision: Decision) -> JSONObject:
+    """The comparison's JSON, with the key ``decision``."""
+    looks = [
+        asdict(one.look) | {"difference": one.difference, "interval": [one.low, one.high]} for one in decision.looks
+    ]
+    own = {
+        "finding": decision.finding,
+        "outcome": decision.outcome,
+        "looks": looks,
+        "planned": [asdict(look) for look in decision.planned],
+        "more_problems": decision.more_problems,
+    }
+    return comparison_formats.to_json(decision.comparison) | {"headline": headline(decision), "decision": own}

@@ -1,0 +1,38 @@
+"""`DecideSettings`: everything that a user can say about a decision, apart from its models and problems."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Annotated, Any, Literal, Self
+
+from pydantic import model_validator
+
+from halo_forge.errors import UserError
+from halo_forge.runs.fields import between, option, parsed_by, several
+from halo_forge.runs.spec import RunSettings
+
+# Settings of a run that the looks set themselves, or that are for a single result.
+NOT_FOR_DECIDE = ("samples", "k", "metrics", "shard", "html", "track", "results_jsonl", "tries")
+
+
+class DecideSettings(RunSettings):
+    """The settings of both runs, and the question. ``output`` is a folder."""
+
+    require: Literal["no-worse", "better", "equivalent"] | None = None
+    margin: float | None = None
+    max_samples: Annotated[int | None, between(1, 10_000)] = None
+    model_name: Annotated[Sequence[str], parsed_by(several)] = ()  # type: ignore[assignment]  # one for each model
+
+    @model_validator(mode="after")
+    def _fits_looks(self) -> Self:
+        for name in self.given().keys() & NOT_FOR_DECIDE:
+            advice = "give --max-samples" if name == "samples" else "leave it out"
+            raise UserError(f"{option(name)} is for a single run; {advice}")
+        if len(self.model_name) not in (0, 2):
+            raise UserError("--model-name is for both models; give two names, the baseline's first")
+        return self
+
+    def of_a_run(self) -> dict[str, Any]:
+        """The settings that both runs get."""
+        own = ("require", "margin", "max_samples", "model_name", "output")
+        return {name: value for name, value in self.given().items() if name not in own}
