@@ -156,8 +156,9 @@ def test_data_check_holds_submissions_against_their_folders(tmp_path: Path, caps
         "submissions/run_time_error/raises.py": "1 / 0",
         "submissions/wrong_answer/halves.py": "n = int(input())\nprint(n // 2, n - n // 2)",
     }
-    assert check_set(CheckOptions(problem_set=write(tmp_path / "pair", files))) == 0
+    options = CheckOptions(problem_set=write(tmp_path / "pair", files), output=str(tmp_path / "keep.txt"))
+    assert check_set(options) == 0
     assert "3 of 3 submissions get their published verdict" in capsys.readouterr().out
     write(tmp_path / "pair", {"problem.yaml": "validation: custom", "submissions/wrong_answer/a.py": "print(1, 2)"})
-    assert check_set(CheckOptions(problem_set=str(tmp_path / "pair"))) == 1
+    assert check_set(options) == 1
     assert "pair wrong_answer/a.py: accepted, not wrong_answer" in capsys.readouterr().out

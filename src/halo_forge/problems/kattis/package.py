@@ -61,16 +61,18 @@ class Package:
         except OSError as error:
             raise PackageError(f"{self.name(path)} can't be read: {error.strerror}") from error
 
-    def text(self, path: Path) -> str:
-        """The text of a source or a statement, with the values of the package's constants. Old ones are in Latin-1."""
+    def plain_text(self, path: Path) -> str:
+        """The text of a source or a statement. Old ones are in Latin-1."""
         content = self.read(path)
         try:
             text = content.decode("utf-8-sig")
         except UnicodeDecodeError:
             text = content.decode("latin-1")
-        return _CONSTANT.sub(
-            lambda found: self._constants.get(found[1] or found[2], found[0]), text.replace("\r\n", "\n")
-        )
+        return text.replace("\r\n", "\n")
+
+    def text(self, path: Path) -> str:
+        """`plain_text` with the values of the package's constants."""
+        return _CONSTANT.sub(lambda found: self._constants.get(found[1] or found[2], found[0]), self.plain_text(path))
 
     def yaml(self, path: Path) -> JSONObject:
         """The settings in a file; none if it is missing."""

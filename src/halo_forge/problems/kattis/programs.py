@@ -145,5 +145,5 @@ def _submission(package: Package, name: str, path: Path, expected: tuple[Outcome
     paths = package.files(path) if path.is_dir() else [path]
     if len(paths) != 1 or (language := _language(paths[0].name)) is None:
         return Submission(name, None, "", expected)
-    source = package.text(paths[0])
+    source = package.plain_text(paths[0])  # as in BAPCtools; {{n}} is valid C++ and Python
     return Submission(name, None if _PYTHON_2.match(source) else language, source, expected)
