@@ -74,6 +74,9 @@ def show_problem(problem_set: str, problem_id: str) -> None:
     console = out()
     console.print(f"{problem.id}  {problem.language.value}  {problem.category or ''}  {problem.difficulty or ''}")
     parts = {"prompt": problem.prompt, "tests": problem.tests, "reference solution": problem.solution}
+    for role, checker in (("checker", problem.checker), ("interactor", problem.interactor)):
+        if checker is not None:
+            parts[f"{role} ({checker.convention.value})"] = checker.files.get(checker.main)
     for number, case in enumerate(problem.cases, 1):
         parts[f"input of case {number}"] = case.stdin or None
         parts[f"expected output of case {number}"] = case.expected_output
