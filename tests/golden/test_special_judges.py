@@ -178,6 +178,13 @@ def test_the_order_of_verdicts(judges: Judges, problem_of: Any, interactor: str,
     assert verdict_of(judges, problem_of(cases=SECRETS[:1], interactor=keys, time_limit=0.5), source).outcome is outcome
 
 
+@pytest.mark.nightly
+def test_the_time_of_a_slow_interactor_is_not_the_answers(judges: Judges, problem_of: Any) -> None:
+    source = "import time\nwhile time.process_time() < 6: pass\nprint(1, flush=True)\ninput()\nexit(42)"
+    problem = problem_of(cases=SECRETS[:1], interactor={"convention": "kattis", "source": source}, time_limit=0.5)
+    assert verdict_of(judges, problem, "print(input())").outcome is Outcome.ACCEPTED
+
+
 ECHOES = {
     Language.C: '#include <stdio.h>\nint main() { int n; scanf("%d", &n); printf("%d\\n", n); }',
     Language.CPP: "#include <iostream>\nint main() { int n; std::cin >> n; std::cout << n << std::endl; }",

@@ -106,7 +106,7 @@ def extract_program(problem: Problem, sample: Sample) -> str | Refusal:
         return sample.text if sample.text.strip() else Refusal(Outcome.NO_CODE, "no code in the answer")
     if sample.form is SampleForm.COMPLETION:
         return without_special_tokens(sample.text, problem.language)
-    has_input = any(case.stdin.strip() for case in problem.cases)
+    has_input = problem.interactor is not None or any(case.stdin.strip() for case in problem.cases)
     arguments = (sample.text, Wanted(problem.language, problem.entry_point, problem.tests, has_input))
     if getattr(_recent, "arguments", None) != arguments:
         _recent.arguments, _recent.code = arguments, _extract(*arguments)

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import Command, ResourceLimits
@@ -19,10 +19,10 @@ from halo_forge.verifiers.base import JudgeContext, failure
 from halo_forge.verifiers.checkers import Failure
 
 _CHUNK = 1 << 16
-_MORE_TIME = 4  # factor for a second try
-# Shares of the elapsed time that was lost through no fault of the program: from which it gets a second try, and from
-# which the second one gives no verdict.
-_DELAYED, _STARVED = 0.1, 0.5
+_MORE_TIME = 8  # factor of the elapsed time for a second try
+# A sandbox leaves out the time that its own program waits for a processor, but not the interactor's. These are shares
+# of the elapsed time: that the interactor took, for a second try; that it then got no processor, for no verdict.
+_DELAYED, _STARVED = 0.3, 0.5
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,11 +50,10 @@ class Dialogue:
             return rejected
         return failure(self.program, limits) or rejected
 
-    def lost(self, share: float) -> bool:
-        """Whether the program ran out of elapsed time, and a share of it went to the interactor or a busy machine."""
-        lost_s = self.program.kept_waiting_s + self.interactor.kept_waiting_s + self.interactor.cpu_s
-        is_open = self.program.killed_by is KilledBy.WALL and self.interactor.killed_by is None
-        return is_open and lost_s >= share * self.program.wall_s
+    def timed_out_with(self, lost_s: float, share: float) -> bool:
+        """Whether the program ran out of elapsed time, and `lost_s` is at least this share of that."""
+        timed_out = self.program.killed_by is KilledBy.WALL and self.interactor.killed_by is None
+        return timed_out and lost_s >= share * self.program.wall_s
 
 
 def interact(context: JudgeContext, program: Command, interactor: Command) -> Dialogue:
@@ -64,20 +63,26 @@ def interact(context: JudgeContext, program: Command, interactor: Command) -> Di
         JudgeError: the sandbox failed, or the machine is too busy.
     """
     dialogue = _run_both(context, program, interactor)
-    if not dialogue.lost(_DELAYED):
+    if not dialogue.timed_out_with(dialogue.interactor.cpu_s + dialogue.interactor.kept_waiting_s, _DELAYED):
         return dialogue
     dialogue = _run_both(context, _with_more_time(program), _with_more_time(interactor))
-    if dialogue.program.cpu_s > program.limits.cpu_s:  # only the elapsed time was to be extended
-        return replace(dialogue, program=replace(dialogue.program, killed_by=KilledBy.CPU))
-    if dialogue.lost(_STARVED):
+    if dialogue.timed_out_with(dialogue.interactor.kept_waiting_s, _STARVED):
         raise JudgeError(
             f"the dialogue had not ended after {dialogue.program.wall_s:.0f} s; is the machine overloaded?"
         )
     return dialogue
 
 
+class _PatientLimits(ResourceLimits):
+    """The same limits, with more elapsed time."""
+
+    @property
+    def wall_s(self) -> float:
+        return _MORE_TIME * super().wall_s
+
+
 def _with_more_time(command: Command) -> Command:
-    return replace(command, limits=replace(command.limits, cpu_s=_MORE_TIME * command.limits.cpu_s))
+    return replace(command, limits=_PatientLimits(**asdict(command.limits)))
 
 
 def _run_both(context: JudgeContext, program: Command, interactor: Command) -> Dialogue:
