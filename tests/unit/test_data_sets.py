@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import json
 import pickle
+import random
 import zlib
 from collections.abc import Iterator
 from pathlib import Path
@@ -136,6 +138,25 @@ SHAPES: dict[str, tuple[Row, str]] = {
         },
         METHOD,
     ),
+    "rstar-without-starter": (
+        {"question": ASK, "inputs": J(["[5]"]), "outputs": J(["10"]), "func_name": "double"},
+        FUNCTION,
+    ),
+    "skywork-as-object": (
+        {
+            "prompt": CHAT,
+            "reward_model": {
+                "ground_truth": {
+                    "inputs": None,
+                    "outputs": None,
+                    "test_code": CHECK,
+                    "entry_point": "Solution().double",
+                }
+            },
+        },
+        METHOD,
+    ),
+    "kodcode-stdin": ({"question": ASK, "test": repr({"stdin": ["5"], "stdout": ["10"]}), "test_info": []}, PROGRAM),
     "rstar-stdin": (
         {"question": ASK, "inputs": J(LISTS["inputs"]), "outputs": J(LISTS["outputs"]), "func_name": ""},
         PROGRAM,
@@ -187,6 +208,16 @@ QUIRKS: dict[str, tuple[Row, str, str]] = {  # with a right answer and a wrong o
     "a list of one that is the result": (calls([[7]], [[7]], OF_LIST), OF_LIST + "return [n]", OF_LIST + "return n"),
     "a list of one around the result": (calls([[7]], [[7]]), "f = lambda n: n", "f = lambda n: [n]"),
     "a method without starter code": (calls([[7]], [[7]]), OF_LIST + "return [n]", OF_LIST + "return [[n]]"),
+    "a result from HackerRank": (
+        {**calls([[7]], [[7]]), "source": "hackerrank"},
+        "f = lambda n: [n]",
+        "f = lambda n: n",
+    ),
+    "one argument that is a list of one": (
+        calls(["[7]"], ["7"], OF_LIST),
+        OF_LIST + "return n[0]",
+        OF_LIST + "return n",
+    ),
     "tuples": (calls([[1]], [[[[1, 2]]]]), "f = lambda n: [(1, 2)]", "f = lambda n: [{1, 2}]"),
     "integer keys": (calls([[{1: 2}]], [[{2: 1}]]), "f = lambda d: {d[1]: 1}", "f = lambda d: {d[1]: 2}"),
     "floats": (calls([[1], [2]], [0.3, 0.3]), "f = lambda n: 0.1 + 0.2", "f = lambda n: 0.3001"),
@@ -293,6 +324,35 @@ def test_tests_that_cannot_be_read_give_no_verdict(judge: Judge, tmp_path: Path,
     assert [(caveat.kind, caveat.problems) for caveat in loaded.caveats] == [("unjudgeable", 1)]
 
 
+@pytest.mark.parametrize("truth", [{"expected_ouput": "3"}, {"hidden_tests": [[1, 2]]}])
+def test_a_ground_truth_with_unknown_tests_is_not_taken_for_a_maths_answer(truth: Row) -> None:
+    for row in (row_of(truth), row_of(J(truth))):
+        assert has_tests(row)
+        assert "the tests are an object with unknown keys" in str(read_row(row).fault)
+
+
+def changed(value: Any, choose: random.Random) -> Any:
+    """The value with one part of it replaced."""
+    if isinstance(value, str) and value.startswith(('{"', "[{", '["')) and choose.random() < 0.7:
+        return J(changed(json.loads(value), choose))
+    if isinstance(value, dict | list) and value and choose.random() < 0.8:
+        copy, key = value.copy(), choose.choice(list(value if isinstance(value, dict) else range(len(value))))
+        copy[key] = changed(value[key], choose)
+        return copy
+    return choose.choice(
+        [None, 0, -1.5, True, "", " ", "x", "\0", "\ud800", [], [[]], [None], {}, {"a": 1}, "[1]", "{"]
+    )
+
+
+def test_a_damaged_row_gives_a_problem_or_a_message() -> None:
+    choose, rows = random.Random(0), [row for row, *_ in (*SHAPES.values(), *QUIRKS.values()) if LONG not in str(row)]
+    for _ in range(1000):
+        row = changed(choose.choice(rows), choose)
+        if isinstance(row, dict):
+            with contextlib.suppress(UserError):
+                assert read_row(row).hash
+
+
 def test_a_misspelt_key_is_refused() -> None:
     with pytest.raises(UserError, match="did you mean 'expected_output'"):
         read_row({"expected_ouput": "1"})
@@ -302,6 +362,7 @@ def test_a_misspelt_key_is_refused() -> None:
     "truth",
     [
         "42",
+        "From the first equation we assert that x = 2.\nRaise it to 3.",
         r"\frac{1}{2}",
         "{1,2}",
         "[0, 1)",

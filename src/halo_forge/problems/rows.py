@@ -150,7 +150,9 @@ def _refuse_unread_tests(record: Record) -> None:
 def row_of(ground_truth: Any, extra_info: Mapping[str, Any] | None = None) -> JSONObject:
     """The row for a trainer that passes only a ground truth, and perhaps more about the problem."""
     truth, more = plain(ground_truth), plain(extra_info or {})
-    if not seems_tests(truth) and _has_own_tests(more):
+    if is_source(truth) and not more.keys().isdisjoint({"entry_point", "framework"}):
+        more["tests"] = truth  # in any language, and so perhaps without an assert
+    if (not seems_tests(truth) or more.get("tests") is truth) and _has_own_tests(more):
         given = more | truth if isinstance(truth, dict) else more
         return {key: value for key, value in given.items() if key in JUDGING_KEYS}
     return {"ground_truth": truth, "extra_info": more}

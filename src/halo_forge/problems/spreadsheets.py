@@ -137,7 +137,7 @@ def _sheets(content: bytes) -> dict[str, list[Cells]]:
     with warnings.catch_warnings(action="ignore"):  # about styles and extensions that openpyxl does not know
         for sheet in openpyxl.load_workbook(io.BytesIO(content), read_only=True, data_only=True).worksheets:
             if sheet.sheet_state == "visible":
-                sheet.reset_dimensions()  # type: ignore[union-attr]  # many programs state them wrongly
+                sheet.reset_dimensions()  # many programs state them wrongly
                 sheets[sheet.title] = [[_text(cell) for cell in row] for row in sheet.iter_rows()]
     return sheets
 

@@ -21,33 +21,18 @@ from halo_forge.problems.findings import is_like_tests
 from halo_forge.problems.ids import positional_id
 from halo_forge.types import JSONObject, Language, Problem
 
-_NOT_FOR_JUDGING = frozenset(
-    {
-        "id",
-        "prompt",
-        "category",
-        "concept",
-        "difficulty",
-        "solution",
-        "prompt_is_code",
-        "stop",
-        "temperature",
-        "top_p",
-        "max_tokens",
-        "system_prompt",
-    }
-)
-JUDGING_KEYS = jsonl.FORMAT.keys - _NOT_FOR_JUDGING  # other columns of a data set may use those names differently
+_FOR_SAMPLING = frozenset({"stop", "temperature", "top_p", "max_tokens", "system_prompt", "prompt_is_code"})
+_FOR_READERS = frozenset({"id", "prompt", "category", "concept", "difficulty", "solution"})
+JUDGING_KEYS = jsonl.FORMAT.keys - _FOR_SAMPLING - _FOR_READERS  # other columns may use those names differently
 _SETTINGS = JUDGING_KEYS - {*jsonl.TEST_KEYS, "stdin", "time_limit", "memory_limit"}
 _AT_THE_TOP = ("inputs", "assert_case", "functional", "pytest")  # the row itself is the object that holds the tests
 
 
 def tests_of(row: JSONObject, shape: Shape) -> dict[str, Any]:
     """The values of a row that seem to be its tests, by path."""
-    if shape is USUAL and any(key in row for key in _AT_THE_TOP) and seems_tests(row):
-        keys = (*_AT_THE_TOP, "outputs")
-        if "inputs" not in row or "outputs" in row:
-            return {"": {key: row[key] for key in (*keys, "fn_name", "remote") if key in row}}
+    own = {key: row[key] for key in (*_AT_THE_TOP, "outputs", "fn_name", "remote") if key in row}
+    if seems_tests(own):
+        return {"": own}
     found = {path: value for path in shape.tests if seems_tests(value := at(row, path))}
     if found:
         return found if shape.joins_tests else dict([next(iter(found.items()))])
@@ -81,7 +66,8 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
     keys = {"id": id_of(record, shape), **parts.whole_prompt(row, shape)}
     statement = keys.get("prompt") or parts.statement(row, shape)
     if statement is None:
-        raise source.bad(f"no question; add one under {shape.statement[0]!r}", record)
+        fault = f"{source.at(record)}: no question; add one under {shape.statement[0]!r}"
+        return Problem(keys["id"], "", Language.PYTHON, fault=fault)
     if isinstance(difficulty := first(row, shape.difficulty), str | int) and str(difficulty).isprintable():
         keys["difficulty"] = keys["category"] = str(difficulty)
     keys |= {key: row[key] for key in ("category", "concept") if isinstance(row.get(key), str) and row[key].strip()}
@@ -151,9 +137,9 @@ def _judged_by(
         if "checker" in keys or "interactor" in keys:
             del found["comparison"], found["case_sensitive"]
     elif tests.pairs:
-        is_leetcode = "class Solution" in starter or "leetcode" in str(first(row, shape.origin)).lower()
-        in_question = question if f"def {tests.function}(" in question else ""
-        found = judging.of_calls(tests.pairs, str(tests.function), starter or in_question, is_leetcode=is_leetcode)
+        signature = starter or (question if f"def {tests.function}(" in question else "")
+        origin = " ".join(str(at(row, path)) for path in shape.origin).lower()
+        found = judging.of_calls(tests.pairs, str(tests.function), signature, origin, as_lists=shape.argument_lists)
         keys = {key: value for key, value in keys.items() if key != "entry_point"}
         found["preamble"] += keys.pop("preamble", "")
     elif language is not Language.PYTHON:

@@ -18,15 +18,20 @@ from typing import Any
 
 from halo_forge.errors import json_type
 from halo_forge.problems.datasets.unpack import Unreadable, is_encoded, is_source, unpacked
+from halo_forge.problems.findings import is_like_tests
 from halo_forge.problems.jsonl import TEST_KEYS
 from halo_forge.types import JSONObject
 
 _HOLDERS = ("test_cases", "unit_tests", "tests", "assert_case", "functional", "pytest", "test_code", "test")
-_LISTS = (("inputs", "outputs"), ("input", "output"))
+_LISTS = (("inputs", "outputs"), ("input", "output"), ("stdin", "stdout"))
 _INPUT, _OUTPUT = ("input", "stdin", "inputs"), ("output", "expected_output", "outputs", "stdout", "expected")
 _CALL_TYPES = ("functional", "function_call")
-_CODE = re.compile(r"assert|\braise \w|\bdef (test|check)|^\s*(import|from) [\w.]+|\bt\.(Error|Fatal)", re.I | re.M)
-_KEY = re.compile(rf"""["']({"|".join([*_HOLDERS, *TEST_KEYS, *_INPUT])})\\*["']\s*:""")
+_CODE = re.compile(
+    r"""(^|[;:{"']|\\n)[ \t]*assert\b|[Aa]ssert\w*([(!]|\.\w)|\braise \w*(Error|Exception)|\bdef (test|check)"""
+    r"|^import \w|^from \S+ import |\bt\.(Error|Fatal)",
+    re.MULTILINE,
+)
+_KEY = re.compile(r"""["'](\w{1,40})\\*["']\s*:""")
 _EMPTY = re.compile(r"""\s*\{(\s*["'](fn_name["']: ["']\w*["']|(in|out)puts["']: \[\s*\]),?)*\s*\}\s*""")
 
 
@@ -58,14 +63,19 @@ def seems_tests(value: Any) -> bool:
     if isinstance(value, str):
         if not is_encoded(value):
             return _CODE.search(value) is not None
-        return value.startswith("e") or (
-            not _EMPTY.fullmatch(value) and bool(_KEY.search(value) or _CODE.search(value))
-        )
+        keys = (found[1] for found in _KEY.finditer(value))
+        names_tests = any(key in _INPUT or _is_for_tests(key) for key in keys) and not _EMPTY.fullmatch(value)
+        return value.startswith("e") or names_tests or _CODE.search(value) is not None
     if isinstance(value, dict):
-        if not value.keys().isdisjoint(_INPUT) and not value.keys().isdisjoint(_OUTPUT):
-            return any(value.get(key) not in (None, [], "[]") for key in _INPUT)
-        return "expected_output" in value or any(value.get(key) for key in (*_HOLDERS, *TEST_KEYS))
+        has_pairs = all(any(value.get(key) not in (None, [], "[]") for key in keys) for keys in (_INPUT, _OUTPUT))
+        return has_pairs or any(_is_for_tests(key) and item not in (None, [], {}) for key, item in value.items())
     return isinstance(value, list) and any(map(seems_tests, value[:20]))
+
+
+def _is_for_tests(key: object) -> bool:
+    return isinstance(key, str) and (
+        key in (*_HOLDERS, *TEST_KEYS) or key.startswith("expected_") or is_like_tests(key)
+    )
 
 
 def read_tests(value: Any) -> Tests:
@@ -108,7 +118,7 @@ def _of_object(value: JSONObject) -> Tests:
             if len(inputs) != len(outputs):
                 raise Unreadable(f"have {len(inputs)} inputs and {len(outputs)} outputs")
             return Tests(tuple(zip(inputs, outputs, strict=True)), function, keys=keys)
-    holder = next((key for key in _HOLDERS if key in keys), None)
+    holder = next((key for key in (*_HOLDERS, "test_list", "testcases") if key in keys), None)
     if holder is None:
         raise Unreadable(f"are an object with unknown keys: {', '.join(map(str, list(value)[:8]))}")
     tests = read_tests(keys.pop(holder))

@@ -100,8 +100,14 @@ def _text(value: Any) -> str:
     return value.replace("\r\n", "\n") if isinstance(value, str) else as_json(value)
 
 
-def of_calls(pairs: Pairs, function: str, starter: str, *, is_leetcode: bool) -> JSONObject:
-    """The keys for calls of a function or of a method of ``Solution``, as bare asserts."""
+def of_calls(pairs: Pairs, function: str, starter: str, origin: str, *, as_lists: bool) -> JSONObject:
+    """The keys for calls of a function or of a method of ``Solution``, as bare asserts.
+
+    Args:
+        origin: names the site that the problem is from, in lower case.
+        as_lists: see `Shape.argument_lists`.
+    """
+    is_leetcode = "codewars" not in origin and bool(re.search("leetcode|hackerrank|class Solution", origin + starter))
     if not function.isidentifier():
         raise Unreadable(f"call {function!r}, which is not the name of a function")
     signature = re.search(rf"^[ \t]*def {function}\((.*?)\)(.*?):[ \t]*$", starter, re.MULTILINE | re.DOTALL)
@@ -109,7 +115,7 @@ def of_calls(pairs: Pairs, function: str, starter: str, *, is_leetcode: bool) ->
     types = [part for part in re.split(r",(?![^[]*\])", parameters) if part.strip() not in ("self", "")]
     either = False
     if all(isinstance(given, str) for given, _ in pairs):
-        calls = _from_json(pairs, len(types) if signature else None)
+        calls = _from_json(pairs, len(types), as_lists=as_lists)
     elif all(isinstance(given, list | tuple) for given, _ in pairs):
         calls = [(list(given), wanted) for given, wanted in pairs]
         if _are_wrapped([wanted for _, wanted in calls], returns, is_leetcode=is_leetcode):
@@ -129,10 +135,10 @@ def of_calls(pairs: Pairs, function: str, starter: str, *, is_leetcode: bool) ->
     return {"tests": build_suite("calls", setup, asserts), "preamble": preamble}
 
 
-def _from_json(pairs: Pairs, parameters: int | None) -> list[tuple[list[Any], Any]]:
+def _from_json(pairs: Pairs, parameters: int, *, as_lists: bool) -> list[tuple[list[Any], Any]]:
     """Calls whose arguments are one JSON value a line, or one JSON list."""
     arguments = [[parsed(line) for line in given.split("\n") if line.strip()] for given, _ in pairs]
-    are_lists = all(len(one) == 1 and isinstance(one[0], list) and len(one[0]) == parameters for one in arguments)
+    are_lists = (as_lists or parameters > 1) and all(len(one) == 1 and isinstance(one[0], list) for one in arguments)
     calls = []
     for given, (_, wanted) in zip(arguments, pairs, strict=True):
         with suppress(Unreadable):  # a result that is a text may lack its quotes
@@ -145,9 +151,9 @@ def _are_wrapped(results: Sequence[Any], returns: str, *, is_leetcode: bool) -> 
     """Whether each result is in a list of one, as Codewars has them."""
     if not all(isinstance(result, list) and len(result) == 1 for result in results):
         return False
-    if "->" not in returns or "Node" in returns:
-        return not is_leetcode or all(isinstance(result[0], list) for result in results)
-    depth = len(re.findall(r"\b(?:list|tuple|sequence)\b", returns, re.IGNORECASE))
+    if is_leetcode:
+        return re.search(r"-> *(int|float|str|bool)\b", returns) is not None
+    depth = len(re.findall(r"\b(?:list|tuple|sequence|listnode|treenode)\b", returns, re.IGNORECASE))
     return max(map(_depth, results)) > depth
 
 

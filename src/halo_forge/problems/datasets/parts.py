@@ -80,6 +80,8 @@ def limits(row: JSONObject, shape: Shape) -> JSONObject:
 
 def _amount(value: Any, bare: float, units: dict[str, float]) -> float:
     """A limit such as ``2``, ``256 megabytes`` or ``0.5 - 1 seconds``, whose upper end counts; 0 if there is none."""
+    if isinstance(value, int | float):
+        return value * bare
     found = _AMOUNT.findall(str(value).lower())
     if not found:
         return 0.0

@@ -30,6 +30,7 @@ class Shape:
         tests: see `halo_forge.problems.datasets.encodings`.
         joins_tests: whether the tests of all paths count.
         function: the name of the function that tests call.
+        argument_lists: whether a call that is a text is one JSON list of the arguments, and not one of them a line.
         wrong: programs that are known to be wrong.
         origin: names the site that the problem is from.
         seconds, megabytes: what a limit that is a bare number counts, in these units.
@@ -62,11 +63,12 @@ class Shape:
     )
     joins_tests: bool = False
     function: Paths = ("fn_name", "func_name", "metadata.func_name", "extra_info.fn_name", "extra_info.func_name")
+    argument_lists: bool = False
     preamble: Paths = ("preamble", "import_prefix")
     reference: Paths = ("solution", "solutions", "gold_standard_solution", "canonical_solution")
     wrong: Paths = ("incorrect_solutions", "incorrect_submissions")
     difficulty: Paths = ("difficulty", "gpt_difficulty", "metadata.difficulty", "rating")
-    origin: Paths = ("source", "url", "data_source", "info.source")
+    origin: Paths = ("source", "url", "data_source", "info.source", "extra_info.source", "extra_info.url")
     seconds: float = 1.0
     megabytes: float = 1.0
     framework: str | None = None
@@ -100,7 +102,7 @@ SHAPES: Mapping[str, Shape] = {
     "codeforces": Shape(
         _with_any("official_tests", "official_tests_complete"),
         sections={"input_format": "Input", "output_format": "Output", "examples": "Examples", "note": "Note"},
-        tests=("official_tests", "examples"),
+        tests=("official_tests",),
         by_tokens=True,
         checker=("generated_checker", "open-r1"),
         not_judged={"interaction_format": "it is interactive, and has no interactor"},
@@ -128,6 +130,7 @@ SHAPES: Mapping[str, Shape] = {
         tests=("test_cases",),
         checker=("test_cases_kit.output_judging_function", "function"),
     ),
+    "rstar-coder": Shape(_with("inputs", "outputs", "func_name"), argument_lists=True),
     "kodcode": Shape(_with_any("test_info", "gpt_pass_percentage"), tests=("test", "test_code"), framework="pytest"),
     "opencodeinstruct": Shape(_with("unit_tests", "input", "output"), statement=("input",), reference=("output",)),
 }
