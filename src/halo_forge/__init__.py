@@ -8,7 +8,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from halo_forge.api import compare, decide, run, score
+    from halo_forge.api import compare, decide, run, score, suite
     from halo_forge.comparison import Comparison, Leaderboard
     from halo_forge.comparison.decision import Decision
     from halo_forge.errors import HaloForgeError, UserError
@@ -29,6 +29,7 @@ __all__ = [
     "decide",
     "run",
     "score",
+    "suite",
 ]
 
 _MODULES = {

@@ -28,6 +28,7 @@ from halo_forge.runs.spec import RunSettings, RunSpec, ScoreSettings
 if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
     from halo_forge.comparison.decision import Decision
+    from halo_forge.runs.suite import SuiteResult
 
 PathLike = str | os.PathLike[str]
 Prompts = PathLike | Iterable[Mapping[str, Any]]
@@ -153,7 +154,7 @@ def compare(
     """
     from halo_forge import comparison  # takes scipy, which a run's caller does not need
 
-    sources = [one for given in results for one in (given if isinstance(given, list | tuple) else [given])]
+    sources: list[Any] = [one for given in results for one in (given if isinstance(given, list | tuple) else [given])]
     for source in sources:
         if not isinstance(source, Result | str | os.PathLike):
             raise UserError(f"a {type(source).__name__} is no result; give what run or score returned, or its file")
@@ -180,6 +181,31 @@ def decide(baseline: Contender, candidate: Contender, prompts: Prompts, **settin
     with _errors_about_keywords(), _listening() as listener:
         checked = DecideSettings(**{name: value for name, value in settings.items() if value is not None})
         return decided([baseline, candidate], prompts, checked, listener, threading.Event())
+
+
+def suite(
+    file: PathLike | Mapping[str, Any],
+    *,
+    output: PathLike | None = None,
+    html: PathLike | None = None,
+    fresh: bool = False,
+    rejudge: bool = False,
+) -> SuiteResult:
+    """Measure several models on several benchmarks, as ``halo-forge benchmark suite`` does (docs/suites.md).
+
+    Args:
+        file: a TOML file, or a dict with the same keys.
+        output: the folder of the results.
+
+    Raises:
+        UserError: a mistake in the suite; nothing was run.
+    """
+    from halo_forge.runs.suite import run_suite
+    from halo_forge.runs.suite_file import read_suite
+
+    with _errors_about_keywords(), _listening() as listener:
+        read = read_suite(file).with_outputs(output, html)
+        return run_suite(read, listener, threading.Event(), fresh=fresh, rejudge=rejudge)
 
 
 def _execute(**fields: Any) -> Result:

@@ -15,6 +15,7 @@
     │       └── JudgedDifferently  its texts can be kept, but have to be judged again
     ├── TrainingError          training was refused or failed: exit status 3
     ├── PhaseFailed            a phase of training did not get all its samples: exit status 3
+    ├── SuiteFailed            no run of a suite has a result: exit status 3
     ├── RunKilled              the process of a run ended without a result: exit status 3
     ├── EngineError            a model engine failed during generation: exit status 3
     ├── JudgeError             a sample could not be judged; becomes Outcome.JUDGE_ERROR
@@ -85,6 +86,10 @@ class TrainingError(HaloForgeError):
 
 class PhaseFailed(HaloForgeError):
     """A phase of RAFT ended before all its samples were generated and judged."""
+
+
+class SuiteFailed(HaloForgeError):
+    """Every run of a suite has failed, and has said why."""
 
 
 class RunKilled(HaloForgeError):

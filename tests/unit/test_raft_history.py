@@ -47,3 +47,13 @@ def test_ids_of_another_set_are_other_problems(model: Path) -> None:
 def test_what_is_no_plan_says_nothing(model: Path, text: str) -> None:
     (model.parents[1] / "plan.json").write_text(text)
     refuse_trained_on(model, replace(EARLIER, test=("a",)))
+
+
+def test_problems_that_an_earlier_version_named_after_their_lines(model: Path, tmp_path: Path) -> None:
+    file = tmp_path / "set.jsonl"
+    file.write_text("".join(json.dumps({"task_id": name, "prompt": name}) + "\n" for name in "ab"))
+    stored = {"prompts": str(file), "train_prompts": None, "train": ["line-2"], "common": []}
+    (model.parents[1] / "plan.json").write_text(json.dumps(stored))
+    refuse_trained_on(model, replace(EARLIER, prompts=str(file), test=("a",), dev=()))
+    with pytest.raises(ProblemFileError, match="such as 'b'"):
+        refuse_trained_on(model, replace(EARLIER, prompts=str(file), test=("b",), dev=()))

@@ -21,7 +21,14 @@ def spec(**settings: Any) -> RunSpec:
 
 @pytest.mark.parametrize(("options", "settings"), [(RunOptions, RunSettings), (ScoreOptions, ScoreSettings)])
 def test_every_option_is_a_setting_and_every_setting_an_option(options: Any, settings: type[ScoreSettings]) -> None:
-    names = {field.name for field in fields(options)} - {"model", "samples_file", "prompts", "as_json"}
+    names = {field.name for field in fields(options)} - {
+        "model",
+        "samples_file",
+        "prompts",
+        "as_json",
+        "config",
+        "context",
+    }
     assert names == set(settings.model_fields)
 
 

@@ -44,6 +44,7 @@ raft = typer.Typer(no_args_is_help=True, help="Train on the model's own programs
 
 benchmarks.command("run", help=benchmark.RUN_HELP)(command(benchmark.RunOptions, "benchmark:run_benchmark"))
 benchmarks.command("score", help=benchmark.SCORE_HELP)(command(benchmark.ScoreOptions, "benchmark:score_samples"))
+benchmarks.command("suite", help=benchmark.SUITE_HELP)(command(benchmark.SuiteOptions, "suite:measure_suite"))
 benchmarks.command("full", help=training.FULL_HELP)(command(training.FullOptions, "raft_run:run_full"))
 benchmarks.command("merge", help=benchmark.MERGE_HELP)(command(benchmark.MergeOptions, "benchmark:merge_results"))
 benchmarks.command("compare", help=benchmark.COMPARE_HELP)(

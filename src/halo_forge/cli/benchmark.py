@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from functools import partial
 from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
@@ -15,34 +16,46 @@ from halo_forge.report.terminal import next_steps, render
 from halo_forge.result import Result
 from halo_forge.runs.execute import execute
 from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.suite_file import read_suite
 from halo_forge.store import RunFiles
 
 
 def run_benchmark(options: RunOptions) -> int:
     """Run `benchmark run`, and return its exit status."""
+    settings = given(options, RunSpec.model_fields)
+    if options.config is not None:
+        typed = {name: value for name, value in settings.items() if _is_typed(name, options)}
+        settings = read_suite(options.config).one_run(typed)
     try:
-        return _execute(RunSpec(**given(options, RunSpec.model_fields)), options)
+        return _execute(RunSpec(**settings), as_json=options.as_json)
     except JudgedDifferently as error:
         raise JudgedDifferently(f"{error}: {again({'--rejudge': None})}") from None
 
 
+def _is_typed(name: str, options: RunOptions) -> bool:
+    source = options.context.get_parameter_source(name)
+    return source is not None and source.name == "COMMANDLINE"
+
+
 def score_samples(options: ScoreOptions) -> int:
     """Run `benchmark score`, and return its exit status."""
-    return _execute(RunSpec(**given(options, RunSpec.model_fields)), options)
+    return _execute(RunSpec(**given(options, RunSpec.model_fields)), as_json=options.as_json)
 
 
 def merge_results(options: MergeOptions) -> int:
     """Run `benchmark merge`, and return its exit status."""
     from halo_forge.runs.merge import merge
 
-    with Display(err(), lambda result: _show(result, options)) as display:
+    show = partial(_show, as_json=options.as_json or options.output == "-", has_page=options.html is not None)
+    with Display(err(), show) as display:
         return _status(
             merge(options.results, display, prompts=options.prompts, output=options.output, html=options.html)
         )
 
 
-def _execute(spec: RunSpec, options: RunOptions | ScoreOptions) -> int:
-    with stoppable() as cancel, Display(err(), lambda result: _show(result, options)) as display:
+def _execute(spec: RunSpec, *, as_json: bool) -> int:
+    show = partial(_show, as_json=as_json or spec.output == "-", has_page=spec.html is not None)
+    with stoppable() as cancel, Display(err(), show) as display:
         return _status(execute(spec, display, cancel))
 
 
@@ -50,9 +63,9 @@ def _status(result: Result) -> int:
     return NOT_DONE if result.missing or result.unscored else 0
 
 
-def _show(result: Result, options: RunOptions | ScoreOptions | MergeOptions) -> None:
+def _show(result: Result, *, as_json: bool, has_page: bool) -> None:
     console = out()
-    if options.as_json or options.output == "-":
+    if as_json:
         console.file.write(json.dumps(result.model_dump(mode="json"), indent=2) + "\n")
         console = err()
     console.print()
@@ -60,5 +73,5 @@ def _show(result: Result, options: RunOptions | ScoreOptions | MergeOptions) -> 
     console.print()
     console.print(f"result   {result.path}", soft_wrap=True)
     console.print(f"samples  {RunFiles.of(Path(result.path)).samples}", soft_wrap=True)
-    for words, command in next_steps(result, result.path, program(), again, has_page=options.html is not None):
+    for words, command in next_steps(result, result.path, program(), again, has_page=has_page):
         console.print(f"next     {words}\n         {command}", soft_wrap=True)

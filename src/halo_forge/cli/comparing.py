@@ -42,7 +42,7 @@ def compare_results(options: CompareOptions) -> int:
     if output is not None:
         write_file(output, _as_text(comparison, "json").encode())
     try:
-        _print(comparison, "json" if options.output == "-" else options.format_)
+        print_comparison(comparison, "json" if options.output == "-" else options.format_)
     except BrokenPipeError:
         if rule is None:
             raise
@@ -78,7 +78,8 @@ def _as_text(comparison: Comparison | Leaderboard, output_format: str) -> str:
     return written if isinstance(written, str) else encode_document(written).decode()
 
 
-def _print(comparison: Comparison | Leaderboard, output_format: str) -> None:
+def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -> None:
+    """Print to standard output, as a table or in another format."""
     console = out()
     if output_format == "table":
         console.print()

@@ -29,15 +29,13 @@ def typed_path(text: str) -> str:
 
 path_option = partial(typer.Option, parser=typed_path)
 
-Prompts = Annotated[
-    str,
-    path_option(
-        "--prompts",
-        "-p",
-        metavar="SET",
-        help="Problems: demo, humaneval, composed, mbpp+, … (see `halo-forge data list`), or a file.",
-    ),
-]
+PROMPTS = path_option(
+    "--prompts",
+    "-p",
+    metavar="SET",
+    help="Problems: demo, humaneval, composed, mbpp+, … (see `halo-forge data list`), or a file.",
+)
+Prompts = Annotated[str, PROMPTS]
 Verifier = Annotated[str, typer.Option(help="Who judges: auto (by language), or one of `halo-forge verifiers list`.")]
 Ks = Annotated[str | None, typer.Option(metavar="K,K,…", help="Report pass@k for these k.", show_default="1,5,10")]
 Metrics = Annotated[
@@ -107,6 +105,9 @@ Only = Annotated[
     path_option(metavar="FILE", help="Only the problems whose ids are in it, one a line.", show_default=False),
 ]
 Fresh = Annotated[bool, typer.Option("--fresh", help="Start over; what is there is kept aside.")]
+Rejudge = Annotated[
+    bool, typer.Option("--rejudge", help="Judge all texts that are there again; none is generated anew.")
+]
 Unsafe = Annotated[bool, typer.Option("--unsafe", help="Run programs WITHOUT a sandbox, with your own rights.")]
 Track = Annotated[
     list[str] | None,

@@ -9,6 +9,7 @@ Limits: a model that an earlier run trained is recognised only in the directory 
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import json
 import re
@@ -16,7 +17,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from halo_forge.errors import ProblemFileError, quote
+from halo_forge.errors import ProblemFileError, UserError, quote
+from halo_forge.problems import load_problems
 from halo_forge.raft.plan import PLAN, Plan
 from halo_forge.types import Problem
 
@@ -128,6 +130,10 @@ def _trained_on(file: Path) -> dict[str, frozenset[str]]:
     """Ids of the trained problems, by problem set; empty if there is no readable plan."""
     try:
         data = json.loads(file.read_bytes())
-        return {data["train_prompts"] or data["prompts"]: frozenset(data["train"])}
+        prompts, ids = data["train_prompts"] or data["prompts"], frozenset(data["train"])
+        if "common" in data:  # an earlier version, which may have named the problems after their lines
+            with contextlib.suppress(UserError):
+                ids |= {now for then, now in load_problems(prompts).earlier_ids.items() if then in ids}
+        return {prompts: ids}
     except (OSError, ValueError, LookupError, TypeError):
         return {}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -70,9 +71,14 @@ class Display:
     def _draw(self, event: Waiting | Progress) -> None:
         view = render(event, self._console.width) if isinstance(event, Progress) else self._waiting(event)
         if self._live is None:
-            # No thread of its own, and sys.stdout stays as it is: this may be somebody's training script.
+            # What others print goes above the view. Several threads would not put sys.stdout back in order.
+            redirect = threading.current_thread() is threading.main_thread()
             self._live = Live(
-                console=self._console, auto_refresh=False, transient=True, redirect_stdout=False, redirect_stderr=False
+                console=self._console,
+                auto_refresh=False,
+                transient=True,
+                redirect_stdout=redirect and sys.stdout is not None and sys.stdout.isatty(),
+                redirect_stderr=redirect,
             )
             self._live.start()
         self._live.update(view, refresh=True)

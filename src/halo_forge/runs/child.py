@@ -16,7 +16,9 @@ import signal
 import subprocess
 import sys
 import threading
+from collections.abc import Mapping
 from multiprocessing.connection import Connection, Pipe
+from typing import Any
 
 from halo_forge import errors
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError
@@ -28,6 +30,7 @@ from halo_forge.runs.spec import RunSpec
 _POLL_S = 0.1  # how soon a cancelled run is told so
 _END_TIMEOUT_S = 10.0  # for the process to end after its last message
 _PR_SET_PDEATHSIG = 1
+_End = Result | dict[str, str] | HaloForgeError  # the child's last message
 _Question = list[dict[str, str]]  # messages for the caller's function. It replies with a text; ``None`` stops the run
 
 
@@ -41,6 +44,24 @@ def execute_in_child(spec: RunSpec, listener: Listener, cancel: threading.Event)
         RunKilled: the process ended without a result. Finished work is kept.
     """
     function = spec.model if callable(spec.model) else None
+    sent = spec if function is None else spec.model_copy(update={"model": None})
+    result: Result = _in_child(sent, listener, function, cancel)
+    return result
+
+
+def check_in_child(specs: Mapping[str, RunSpec], listener: Listener, cancel: threading.Event) -> dict[str, str]:
+    """Like `halo_forge.runs.check.check`, which opens a sandbox too."""
+    # No function is called, and not every function can be pickled.
+    sent = {
+        title: spec.model_copy(update={"model": str}) if callable(spec.model) else spec for title, spec in specs.items()
+    }
+    digests: dict[str, str] = _in_child(sent, listener, None, cancel)
+    return digests
+
+
+def _in_child(
+    task: RunSpec | dict[str, RunSpec], listener: Listener, function: ModelFunction | None, cancel: threading.Event
+) -> Any:
     connection, its_connection = Pipe()
     with connection:
         with its_connection:
@@ -53,7 +74,7 @@ def execute_in_child(spec: RunSpec, listener: Listener, cancel: threading.Event)
             )
         try:
             with contextlib.suppress(OSError):  # it has ended already, which is found out next
-                connection.send(spec if function is None else spec.model_copy(update={"model": None}))
+                connection.send(task)
             end = _listen(connection, process, listener, function, cancel)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 process.wait(_END_TIMEOUT_S)
@@ -67,9 +88,9 @@ def execute_in_child(spec: RunSpec, listener: Listener, cancel: threading.Event)
         finally:
             process.kill()
             process.wait()
-    if isinstance(end, Result):
-        return end
-    raise end or _killed(process.returncode)
+    if end is None or isinstance(end, HaloForgeError):
+        raise end or _killed(process.returncode)
+    return end
 
 
 def _listen(
@@ -78,7 +99,7 @@ def _listen(
     listener: Listener,
     function: ModelFunction | None,
     cancel: threading.Event,
-) -> Result | HaloForgeError | None:
+) -> _End | None:
     """Pass events on until the child's last message, and return that; ``None`` if it ends without one."""
     is_told = False
     while True:
@@ -95,7 +116,7 @@ def _listen(
             message = connection.recv()
         except (EOFError, OSError):
             return None
-        if isinstance(message, Result | HaloForgeError):
+        if isinstance(message, Result | dict | HaloForgeError):
             return message
         if not isinstance(message, list):
             listener(message)
@@ -127,7 +148,7 @@ class _Caller(logging.Handler):
         self._sending = threading.Lock()
         self._answers: queue.SimpleQueue[str | None] = queue.SimpleQueue()
 
-    def send(self, message: Event | _Question | Result | HaloForgeError) -> None:
+    def send(self, message: Event | _Question | _End) -> None:
         with self._sending, contextlib.suppress(OSError):  # the caller has ended
             self._connection.send(message)
 
@@ -156,20 +177,21 @@ def _serve(descriptor: int, parent: int) -> None:
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
     if os.getppid() != parent:  # it was killed before that took effect
         return
-    from halo_forge.runs.execute import execute  # callers import this module, and need none of that
+    from halo_forge.runs.check import check  # callers import this module, and need none of that
+    from halo_forge.runs.execute import execute
 
     os.set_inheritable(descriptor, False)
     connection = Connection(descriptor)
-    spec = connection.recv()
+    task = connection.recv()
     caller = _Caller(connection)
-    if spec.model is None and spec.samples_file is None:
-        spec = spec.model_copy(update={"model": caller.ask})
+    if isinstance(task, RunSpec) and task.model is None and task.samples_file is None:
+        task = task.model_copy(update={"model": caller.ask})
     logging.getLogger("halo_forge").addHandler(caller)
     for number in (signal.SIGINT, signal.SIGTERM):  # a scheduler sends them to every process of a job
         signal.signal(number, lambda *_: caller.stop())
     threading.Thread(target=caller.receive_all, daemon=True).start()
     try:
-        caller.send(execute(spec, caller.send, caller.cancel))
+        caller.send((execute if isinstance(task, RunSpec) else check)(task, caller.send, caller.cancel))
     except HaloForgeError as error:
         # An engine's own kind of error may not survive pickling.
         public = next(kind for kind in type(error).__mro__ if kind.__module__ == errors.__name__)

@@ -10,6 +10,7 @@ import contextlib
 import os
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
+from typing import Any
 
 from halo_forge.errors import UserError
 from halo_forge.problems import ProblemSet, load_problems
@@ -47,7 +48,7 @@ def earlier_problems(
     return _by_one_hash(files, described, problems, spec)
 
 
-def _by_each_hash(described: Mapping[str, JSONObject], problems: ProblemSet) -> EarlierProblems:
+def _by_each_hash(described: Mapping[str, Any], problems: ProblemSet) -> EarlierProblems:
     hashes, prompts = (dict(as_object(described.get(name))) for name in ("hashes", "prompts"))
     former_ids = {now: then for then, now in problems.earlier_ids.items()}
     found = {}
@@ -77,7 +78,7 @@ def _former_readings(problem: Problem) -> Iterator[Problem]:
         yield Problem(problem.id, prompt, Language.CPP)
 
 
-def _by_one_hash(files: RunFiles, described: JSONObject, problems: ProblemSet, spec: RunSpec) -> EarlierProblems:
+def _by_one_hash(files: RunFiles, described: Mapping[str, Any], problems: ProblemSet, spec: RunSpec) -> EarlierProblems:
     unknown = EarlierProblems(None, {}, are_corrected=False)
     count = described.get("count")
     if type(count) is not int or count < 1 or not isinstance(spec.prompts, str):

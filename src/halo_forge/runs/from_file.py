@@ -37,6 +37,7 @@ class FromFile:
         self.output = result_file(spec.output, chosen.run_name(stem(self._path)))
         self._files = RunFiles.of(self.output)
         self._stored = None if spec.fresh else read_identity(self._files)
+        self._is_earlier = self._stored is not None and self._stored.get("format") != FORMAT
         self._counted = self._counted_before() or CountedSamples.count(self._path, self._problems)
         if Path(self._path).resolve() in {path.resolve() for path in self._files.all()}:
             raise UserError(f"{self._path} is among the files of the result {self.output}; give another --output")
@@ -47,7 +48,7 @@ class FromFile:
         """The count that the resumed run has stored; ``None`` if it has none, or the samples or problems changed."""
         match self._stored:
             case {"samples_file": {"sha256": str(sha256), "samples": int(total), "problems": self._problems.hash}}:
-                if self._stored.get("format") == FORMAT:
+                if not self._is_earlier:
                     return CountedSamples.counted_before(self._path, sha256, total)
         return None
 
@@ -70,7 +71,7 @@ class FromFile:
             case {"samples_file": {"sha256": str(sha256)}} if sha256 != self._counted.sha256:
                 if changed := changed_sample(self._path, self._problems, self._files.samples):
                     others = (f"samples_file: sample {changed[1]} of '{changed[0]}' is another one",)
-            case {"samples_file": _} if self._stored.get("format") != FORMAT:
+            case {"samples_file": _} if self._is_earlier:
                 if changed_sample(self._path, self._problems, self._files.samples):  # its lines were read differently
                     spec = spec.model_copy(update={"fresh": True})
         return open_run(self.output, wanted, spec, judging.problems, on_verdict, self._listener, others)

@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import threading
 from collections.abc import Iterable, Iterator
 from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
 
-from halo_forge.errors import UserError
+from halo_forge.errors import ModelError, UserError
 from halo_forge.models import gguf
 from halo_forge.models.base import Sampler, omitted_settings, runs_on_this_cpu
 from halo_forge.models.defaults import described, with_model_sampling
 from halo_forge.models.function import ITS_OWN_SETTINGS, FunctionSampler, ModelFunction
 from halo_forge.models.prompting import longest_answer, longest_prompt
-from halo_forge.models.registry import EngineRequest, ModelSource, find_model, open_sampler
+from halo_forge.models.registry import EngineRequest, ModelSource, check_request, find_model, open_sampler
 from halo_forge.runs import identity
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.early_warning import warning_of_cut_thinking
@@ -26,7 +27,8 @@ from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.pipeline import generate_missing, with_unjudgeable
 from halo_forge.runs.resume import open_run
 from halo_forge.runs.spec import RunSpec
-from halo_forge.store import JudgedSample, RunStore, Scope
+from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
+from halo_forge.store.identity import differences, different_run, read_identity
 from halo_forge.store.resume import OnVerdict
 from halo_forge.types import JSONObject, SamplingOverrides
 
@@ -69,6 +71,26 @@ class FromModel:
             )
         if own:
             self._listener(Note(f"note: {len(own)} of {len(problems)} problems have their own sampling settings"))
+
+    def check(self, output: Path) -> JSONObject:
+        """Check more of what `open` and `open_store` would refuse, for a caller that opens the model much later.
+
+        Returns:
+            the sampling settings, as far as they are known without the model.
+        """
+        spec, model, files = self._spec, self._model, RunFiles.of(output)
+        sampling: JSONObject = json.loads(json.dumps(self._sampling.identity()))
+        if not isinstance(model, ModelSource):
+            return sampling
+        check_request(EngineRequest(model, self._sampling, 0, None, spec.concurrency, spec.engine_option))
+        if model.path is not None and not model.path.exists():
+            raise ModelError(f"there is no file {model.path}")
+        stored = None if spec.fresh or spec.sampling == "model" else read_identity(files)
+        if stored is not None and files.samples.exists() and files.samples.stat().st_size:
+            pair = ({"sampling": one} for one in (stored.get("sampling"), sampling))
+            if found := differences(*map(identity.generation_settings, pair)):
+                raise different_run(files, found)
+        return sampling
 
     @contextlib.contextmanager
     def open(self) -> Iterator[None]:

@@ -60,7 +60,7 @@ def checked_page(html: str | None, taken: Iterable[Path], name: str = "report") 
         raise UserError(f"--html {quote_path(html)}: a file of the results themselves; name another one")
     if not _is_page(page):
         raise UserError(f"--html {quote_path(html)}: there is a file that is no HTML page; name another one")
-    _check_writable(page.parent, f"--html {quote_path(html)}")
+    check_writable(page.parent, f"--html {quote_path(html)}")
     return page
 
 
@@ -83,7 +83,7 @@ def checked_folder(figures: str | None) -> Path | None:
     folder = Path(figures)
     if folder.exists() and not folder.is_dir():
         raise UserError(f"--figures {quote_path(figures)}: not a folder; name one, and it is made where there is none")
-    _check_writable(folder, f"--figures {quote_path(figures)}")
+    check_writable(folder, f"--figures {quote_path(figures)}")
     from halo_forge.report.figures import check_installed
 
     check_installed()
@@ -97,7 +97,8 @@ def write_file(path: Path, content: bytes) -> None:
     atomic_write(path, [content])
 
 
-def _check_writable(folder: Path, what: str) -> None:
+def check_writable(folder: Path, what: str) -> None:
+    """Check that `folder` can be made and written to. A message begins with `what`."""
     existing = next(parent for parent in (folder, *folder.absolute().parents) if parent.exists())
     if not existing.is_dir():
         raise UserError(f"{what}: {existing} is a file, not a folder; choose another place")

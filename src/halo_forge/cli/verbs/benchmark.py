@@ -46,17 +46,23 @@ Exit status: 0 every sample was judged, 2 a mistake in the command or its files,
 class RunOptions:
     """The options as given; ``None`` stands for the default."""
 
+    context: typer.Context
     model: Annotated[
-        str,
+        str | None,
         options.path_option(
             "--model",
             "-m",
             metavar="MODEL",
             help="smollm2-135m (built in), a .gguf file, a directory, a hub id, a server's URL or URL#NAME, or "
             "scripted:FILE.",
+            show_default=False,
         ),
-    ]
-    prompts: options.Prompts
+    ] = None
+    prompts: Annotated[str | None, options.PROMPTS] = None
+    config: Annotated[
+        str | None,
+        options.path_option(metavar="FILE", help="Read options from a TOML file; those given here come first."),
+    ] = None
     protocol: options.Protocol = None
     verifier: options.Verifier = "auto"
     samples: Annotated[int | None, typer.Option("--samples", "-n", help="Samples a problem.", show_default="20")] = None
@@ -137,10 +143,42 @@ class RunOptions:
         str | None, typer.Option(metavar="NAME", help="What results call the model.", show_default="after its file")
     ] = None
     fresh: options.Fresh = False
-    rejudge: Annotated[
-        bool, typer.Option("--rejudge", help="Judge all texts that are there again; none is generated anew.")
-    ] = False
+    rejudge: options.Rejudge = False
     unsafe: options.Unsafe = False
+
+
+SUITE_HELP = """\
+Measure several models on several benchmarks.
+
+The file has the options of benchmark run as its keys: shared ones at the top, and further ones for each model and
+benchmark (docs/suites.md). Everything is checked first. Each model on each benchmark is an ordinary run, and one that
+fails does not stop the others. The results are shown as one table.
+
+\b
+Example:
+  samples = 5
+  models = ["model-Q8_0.gguf", "model-Q4_K_M.gguf"]
+  benchmarks = ["humaneval", {prompts = "composed", limit = 100}]
+
+Run the same command again to resume the suite, or after adding a model or a benchmark. What is complete is kept.
+
+Exit status: 0 every run is complete, 2 a mistake in the command or its files, 3 a run failed or could not be judged,
+130 stopped.
+"""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SuiteOptions:
+    """The options as given; ``None`` stands for the default."""
+
+    file: Annotated[str, typer.Argument(metavar="FILE", parser=options.typed_path, help="The suite, in TOML.")]
+    output: Annotated[
+        str | None,
+        options.path_option("--output", "-o", metavar="DIR", help="For the results.", show_default="results/NAME"),
+    ] = None
+    html: options.Html = None
+    fresh: options.Fresh = False
+    rejudge: options.Rejudge = False
 
 
 SCORE_HELP = """\

@@ -1,0 +1,21 @@
+"""Implements `benchmark suite`."""
+
+from __future__ import annotations
+
+from halo_forge.cli import NOT_DONE
+from halo_forge.cli.comparing import print_comparison
+from halo_forge.cli.terminal import err, out, stoppable
+from halo_forge.cli.verbs.benchmark import SuiteOptions
+from halo_forge.report.progress import Display
+from halo_forge.runs.suite import run_suite
+from halo_forge.runs.suite_file import read_suite
+
+
+def measure_suite(options: SuiteOptions) -> int:
+    """Run the suite, print its table, and return the exit status."""
+    suite = read_suite(options.file).with_outputs(options.output, options.html)
+    with stoppable() as cancel, Display(err()) as display:
+        measured = run_suite(suite, display, cancel, fresh=options.fresh, rejudge=options.rejudge)
+    print_comparison(measured.table, "table")
+    out().print(f"results  {suite.folder}", soft_wrap=True)
+    return NOT_DONE if measured.failures else 0
