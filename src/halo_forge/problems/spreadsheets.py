@@ -19,11 +19,12 @@ from datetime import date, time, timedelta
 from typing import Any
 
 from halo_forge.errors import first_line, quote
-from halo_forge.problems.files import MAX_LINE_BYTES, Record, Source
+from halo_forge.problems.records import Record, Source
 
 ZIP_MAGIC = b"PK\x03\x04"
 MAX_TITLE_ROWS = 20
-_MAX_WORKBOOK_BYTES = 4 * MAX_LINE_BYTES  # unpacked
+_MAX_CELL_CHARS = 128 * 1024 * 1024
+_MAX_WORKBOOK_BYTES = 512 * 1024 * 1024  # unpacked
 _DELIMITERS = ",;\t|"
 _SEPARATOR_LINE = re.compile(r'"?sep=(.)"?[,;\t]*\s*', re.IGNORECASE)
 _NOT_WESTERN = re.compile(rb"[\xc0-\xff]{4}|[\x81-\x9f][\x80-\xff]{3}|[\xa1-\xff]{6}|\0")  # Cyrillic, Asian, UTF-16
@@ -59,7 +60,7 @@ def has_header(lines: Sequence[bytes], source: Source) -> bool:
 
 def read_csv(raw_lines: Iterable[bytes], source: Source) -> Iterator[Record]:
     """Yield the rows of a CSV file, numbered as a spreadsheet shows them."""
-    csv.field_size_limit(MAX_LINE_BYTES)
+    csv.field_size_limit(_MAX_CELL_CHARS)
     lines = _decoded(raw_lines, source)
     head = list(itertools.islice(lines, MAX_TITLE_ROWS + 2))
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any, BinaryIO
 
 from halo_forge.errors import first_line, pip_install
-from halo_forge.problems.files import Record, Source
+from halo_forge.problems.records import Record, Source
 
 _PARQUET, _ARROW, _ARROW_STREAM = b"PAR1", b"ARROW1", b"\xff\xff\xff\xff"
 MAGIC = (_PARQUET, _ARROW, _ARROW_STREAM)

@@ -1,0 +1,75 @@
+"""A record of a file with its position, and the file's name for error messages."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from halo_forge.errors import UserError, quote_path
+from halo_forge.types import JSONObject
+
+
+@dataclass(slots=True)  # not frozen: there is one per line, and frozen instances are slower to create
+class Item:
+    """One JSON value of a file, and its position.
+
+    Attributes:
+        number: the line number, or the position in the list if the file is one JSON list; from 1.
+        unit: what `number` counts, ``line`` or ``item``.
+        odd_numbers: whether the line, or the whole list, has a NaN or Infinity. Python's json module writes them,
+            but JSON does not allow them.
+        is_text: whether all values are text, as in a CSV file, even those that stand for numbers.
+        has_decimal_commas: whether it is a row of a CSV file of the kind that has ``2,5`` for 2.5.
+        columns: all columns of a spreadsheet, also those that are empty in this row.
+        size: about how many bytes of the file it takes; 0 in formats that are read as a whole.
+    """
+
+    number: int
+    data: Any
+    unit: str = "line"
+    odd_numbers: bool = False
+    is_text: bool = False
+    has_decimal_commas: bool = False
+    columns: Sequence[str] = ()
+    size: int = 0
+
+    @property
+    def place(self) -> str:
+        """``line 3`` or ``item 3``."""
+        return f"{self.unit} {self.number}"
+
+
+@dataclass(slots=True)
+class Record(Item):
+    """An `Item` that is a JSON object."""
+
+    data: JSONObject
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """The name of a file in error messages, and the type of those errors.
+
+    Attributes:
+        name: the path as the user typed it, or the name of a built-in set.
+        error: `ProblemFileError` or `SampleFileError`.
+        columns: the keys that the reader of the records knows. They show which row of a spreadsheet is its header.
+        notes: gets a line for each guess that was made while the file was read.
+    """
+
+    name: str
+    error: type[UserError]
+    columns: frozenset[str] = frozenset()
+    notes: list[str] = field(default_factory=list, compare=False)
+
+    def bad(self, what: str, where: int | Item | None = None) -> UserError:
+        """An error with the message `what`, about a line, an item or the whole file."""
+        return self.error(f"{self.at(where)}: {what}")
+
+    def at(self, where: int | Item | None = None) -> str:
+        """The position as error messages show it: ``FILE``, ``FILE:3`` or ``FILE: item 3``."""
+        place = quote_path(self.name)
+        if isinstance(where, Item):
+            return place + (f":{where.number}" if where.unit == "line" else f": {where.place}")
+        return place if where is None else f"{place}:{where}"
