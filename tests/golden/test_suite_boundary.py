@@ -106,7 +106,10 @@ def test_a_wrong_answer_fails_although_something_cannot_cross(judges: Judges) ->
 
 @pytest.mark.parametrize("value", ["__import__('unittest.mock').mock.ANY", "iter([])", "type('Solution', (), {})()"])
 def test_an_odd_result_does_not_escape_its_verdict(judges: Judges, value: str) -> None:
-    assert verdict(judges, f"def f(): return {value}", "import unittest\nassert f() == 1").outcome in FAILURES
+    assert (
+        verdict(judges, f"def f(): return {value}", "import random, unittest\nrandom.seed(0)\nassert f() == 1").outcome
+        in FAILURES
+    )
 
 
 NODES = """\
@@ -297,3 +300,18 @@ def test_stopping_at_the_first_failure_changes_only_the_count(judges: Judges, ke
     whole, stopped = (verdict(judges, code, **keys, stop_at_first_failure=stop) for stop in (False, True))
     assert (whole.outcome, whole.detail) == (stopped.outcome, stopped.detail)
     assert [(found.tests_passed, found.tests_total) for found in (whole, stopped)] == [(2, 3), (1, 3)]
+
+
+@pytest.mark.parametrize(
+    ("tests", "outcome"),
+    [
+        ("def verify():\n    assert f() == 1", Outcome.JUDGE_ERROR),
+        ("import unittest\nclass T(unittest.TestCase):\n    def test_it(self): pass", Outcome.JUDGE_ERROR),
+        ("import unittest\n1 / 0\nclass T(unittest.TestCase):\n    def test_it(self): f()", Outcome.JUDGE_ERROR),
+        ("import unittest\nlen(f())\nclass T(unittest.TestCase):\n    def test_it(self): f()", Outcome.WRONG_ANSWER),
+    ],
+)
+def test_in_one_process_tests_decide_only_once_they_use_the_solution(
+    judges: Judges, tests: str, outcome: Outcome
+) -> None:
+    assert verdict(judges, NOTHING, tests, entry_point="f", in_process=True).outcome is outcome

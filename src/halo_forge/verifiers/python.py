@@ -8,7 +8,6 @@ suite is protected from the solution, and `halo_forge.verifiers.inside.in_proces
 
 from __future__ import annotations
 
-import functools
 import json
 import secrets
 from collections.abc import Mapping
@@ -20,6 +19,7 @@ from types import MappingProxyType
 
 from halo_forge.errors import JudgeError, ToolchainError, last_line, pip_install
 from halo_forge.problems.suites import skip_asserts
+from halo_forge.recent import Recent
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, ResourceLimits, Zygote
 from halo_forge.types import (
@@ -42,7 +42,6 @@ from halo_forge.verifiers.interpreter import own_interpreter
 from halo_forge.verifiers.python_batches import PARSED, BatchedCases
 from halo_forge.verifiers.python_reports import read_report, suite_verdict, why_not_parsed
 from halo_forge.verifiers.python_suites import (
-    CACHE_SIZE,
     NEEDS_ONE_PROCESS,
     compile_suite,
     framework_of,
@@ -89,7 +88,7 @@ class PythonVerifier:
         self._context = context
         self._python = own_interpreter() if context.python is None else context.python
         self._zygote = self._python.zygote
-        self._compiled_inside = functools.lru_cache(CACHE_SIZE)(self._compile_inside)
+        self._compiled_inside = Recent(self._compile_inside)
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
         sample = Sample("self-test", 0, _SELF_TEST_SOLUTION)
@@ -147,7 +146,7 @@ class PythonVerifier:
         verdict = suite_verdict(execution, report, limits, builder)
         if problem.in_process or verdict.outcome not in _DOUBTFUL:
             return verdict
-        reason = shares_process(str(problem.tests)) or report.get("missed")
+        reason = shares_process(str(problem.tests), code) or report.get("missed")
         if reason and self._passes_in_process(problem, form, code, builder):
             raise JudgeError(
                 f'{NEEDS_ONE_PROCESS}, which {reason}; to judge it there, set "in_process": true (docs/tests.md)'

@@ -23,7 +23,6 @@ from halo_forge.verifiers.inside.syntax import (
     uncalled_tests,
 )
 
-CACHE_SIZE = 1024  # suites; more than one, because samples may come in rounds over all problems
 NEEDS_ONE_PROCESS = "the answer passes only in the process of its tests"  # begins the detail of such a verdict
 
 # Hide syntax warnings about suites, because the user can't change their source. The file name identifies them.
@@ -64,10 +63,15 @@ def _is_no_helper(test: ast.FunctionDef) -> bool:
     return bool(test.decorator_list) or not test.args.args
 
 
-def shares_process(tests: str) -> str | None:
-    """How tests seem to change or observe the process that they run in, to follow "the tests"; ``None`` if not."""
-    found = _SHARES_PROCESS.search(tests)
-    return None if found is None else f"use {found[1] or found[3] or found[4]}"
+def shares_process(tests: str, code: str) -> str | None:
+    """How tests seem to change or observe the process of the solution, to follow "the tests"; ``None`` if not."""
+    # Most tests that seed a generator only draw their own inputs.
+    return next((f"use {word}" for word in _sharing_words(tests) if word != "seed" or "random" in code), None)
+
+
+@Recent
+def _sharing_words(tests: str) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(found[1] or found[3] or found[4] for found in _SHARES_PROCESS.finditer(tests)))
 
 
 class _InspectedSuite(AssertionSuite):

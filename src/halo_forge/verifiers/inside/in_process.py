@@ -26,6 +26,7 @@ from .tools import Tools
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
+    from types import FrameType
     from typing import Any, NoReturn
 
     from .suite import Suite
@@ -99,19 +100,28 @@ def _run(suite: Suite, payload: dict[str, Any], record: Record) -> None:
     }
     _check_unchanged(methods, record)
     if record.outcome is None:
-        _test(suite, record, is_used=suite.entry_point is not None or bool(suite.names.free))
+        _test(suite, record)
     _check_unchanged(methods, record)
 
 
-def _test(suite: Suite, record: Record, *, is_used: bool) -> None:
-    # Until its first test, the faults of a test file are its own. A suite of assertions has no such stage.
-    record.tester.was_used = is_used and isinstance(suite, AssertionSuite)
+def _test(suite: Suite, record: Record) -> None:
+    """Run the tests. Until they call the solution, a fault of theirs is no verdict."""
+
+    def notice_call(frame: FrameType, event: str, argument: object) -> None:
+        if frame.f_code.co_filename == SOLUTION_FILE:
+            record.tester.was_used = True
+            sys.setprofile(None)
+
+    sys.setprofile(notice_call)
     try:
         suite.test(record)
     except BaseException as error:
         with contextlib.suppress(OtherSideGone):
             record.fail(error)
-    record.tester.was_used = is_used
+    sys.setprofile(None)
+    # Tests may also read a variable, or call the solution in another thread or process.
+    has_tests = not isinstance(suite, AssertionSuite) or suite.prepared > 0
+    record.tester.was_used |= has_tests and (suite.entry_point in suite.names.used or bool(suite.names.free))
 
 
 def _check_unchanged(methods: dict[str, Any], record: Record) -> None:
