@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from halo_forge.result import Result
 
 __version__ = "0.1.0"
+__path__.append(f"{__path__[0]}/former")  # modules that have moved
 
 __all__ = [
     "Comparison",

@@ -1,0 +1,22 @@
+"""The former place of these names.
+
+Importing this module replaces the function `halo_forge.compare`, so it can be called like that function.
+"""
+
+import sys
+from types import ModuleType
+from typing import Any
+
+from halo_forge import api
+from halo_forge.comparison.build import build_comparison as compare
+from halo_forge.comparison.checks import obstacles, remarks, setting_differences
+
+__all__ = ["compare", "obstacles", "remarks", "setting_differences"]
+
+
+class _Callable(ModuleType):
+    def __call__(self, *results: Any, **keywords: Any) -> Any:
+        return api.compare(*results, **keywords)
+
+
+sys.modules[__name__].__class__ = _Callable
