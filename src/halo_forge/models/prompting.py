@@ -21,7 +21,6 @@ from halo_forge.errors import ModelError
 from halo_forge.models.base import REASONING_EFFORTS, SamplingSettings
 from halo_forge.types import JSONObject, Language, Problem, PromptStyle, SampleForm
 
-THINK_START = thinking.THINK.start
 _TEMPLATE_TOKENS = 512  # allowance for what a chat template adds to a prompt
 
 # A function that a base model continues ends at the next unindented statement (Chen et al. 2021).
