@@ -25,10 +25,11 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
 
+from both_sandboxes import TIERS, compare_sandboxes
 from machine import measured_on
 from platformdirs import user_cache_path
 
@@ -196,6 +197,21 @@ def with_halo_forge(language: Language, sandbox: Sandbox, todo: Sequence[Program
     return turn(judged, todo)
 
 
+def in_both_sandboxes(language: Language, todo: Sequence[Program], rounds: int) -> None:
+    """With the blocks in the user's cache."""
+    cache = str(user_cache_path())
+    with ExitStack() as stack:
+        sandboxes = {tier: stack.enter_context(closing(open_sandbox(tier=tier))) for tier in TIERS}
+        outcomes = with_halo_forge(language, sandboxes[Tier.STRICT], todo, cache).outcomes  # makes the blocks
+
+        def seconds(tier: Tier) -> float:
+            judged = with_halo_forge(language, sandboxes[tier], todo, cache)
+            assert judged.outcomes == outcomes
+            return judged.wall
+
+        compare_sandboxes("C++" if language is Language.CPP else "C", len(todo), rounds, seconds)
+
+
 def spread(values: Sequence[float], digits: int = 2) -> str:
     return f"{statistics.median(values):.{digits}f} ({min(values):.{digits}f} to {max(values):.{digits}f})"
 
@@ -204,9 +220,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--language", type=Language, choices=[Language.CPP, Language.C], default=Language.CPP)
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--sandboxes", type=int, metavar="N", help="N programs in both sandboxes, and no pool")
     options = parser.parse_args()
     language, load = options.language, os.getloadavg()[0]
     todo = programs(language)
+    if options.sandboxes:
+        in_both_sandboxes(language, todo[: options.sandboxes], options.rounds)
+        return
     rounds: list[tuple[Turn, Turn, Turn]] = []
     meters: list[tuple[float, float]] = []
     near = user_cache_path("halo-forge", ensure_exists=True)  # below /tmp things are done another way

@@ -26,9 +26,11 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from importlib.metadata import version
 from pathlib import Path
 
+from both_sandboxes import compare_sandboxes
 from machine import measured_on
 
 from halo_forge.problems import load_problems
+from halo_forge.sandbox.base import Tier
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.types import Language, Limits, Problem, Sample, SampleForm
 from halo_forge.verifiers.base import JudgeContext
@@ -68,10 +70,11 @@ def harness_s(samples: list[Sample], workers: int) -> float:
         return float(said.splitlines()[-1])
 
 
-def ours_s(times: int, workers: int) -> tuple[float, float, float]:
+def ours_s(times: int, workers: int, tier: Tier = Tier.STRICT) -> tuple[float, float, float]:
     """What `judge_all` returns, in a process that has seen none of the problems before."""
     words = [sys.executable, __file__, ONCE, "--times", str(times), "--workers", str(workers)]
-    seconds, own_s, inside_s = json.loads(subprocess.run(words, check=True, capture_output=True).stdout)
+    env = {**os.environ, "HALO_FORGE_SANDBOX": tier}
+    seconds, own_s, inside_s = json.loads(subprocess.run(words, env=env, check=True, capture_output=True).stdout)
     return seconds, own_s, inside_s
 
 
@@ -110,12 +113,17 @@ def main() -> None:
     parser.add_argument("--times", type=int, default=5, help="how often each solution comes")
     parser.add_argument("--workers", type=int, default=2)
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--sandboxes", action="store_true", help="the confined sandbox against the strict one")
     parser.add_argument(ONCE, action="store_true", help="only ours, a single time, and nothing but its seconds")
     options = parser.parse_args()
     problems = list(load_problems("humaneval", None).problems)
     samples = samples_of(problems, options.times)
     if options.once:
         print(json.dumps(judge_all(problems, samples, options.workers)))
+        return
+    if options.sandboxes:
+        times, workers = options.times, options.workers
+        compare_sandboxes("Python", len(samples), options.rounds, lambda tier: ours_s(times, workers, tier)[0])
         return
     load = os.getloadavg()[0]
     harness, ours = [], []

@@ -26,11 +26,10 @@ spec:
             resources: &resources
               requests: { cpu: "4", memory: 16Gi }
               limits: { cpu: "4", memory: 16Gi }
-            securityContext: &namespaces # the command tries the sandbox too
-              capabilities:
-                add: [SYS_ADMIN]
+            securityContext: &unprivileged # see docs/sandbox.md
+              allowPrivilegeEscalation: false
               seccompProfile:
-                type: Unconfined
+                type: RuntimeDefault
   workerGroupSpecs:
     - groupName: judges
       replicas: 4 # a run uses the machines that there are, and asks for no further ones
@@ -44,4 +43,4 @@ spec:
               image: *image
               env: *env
               resources: *resources
-              securityContext: *namespaces
+              securityContext: *unprivileged

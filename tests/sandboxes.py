@@ -16,6 +16,7 @@ from halo_forge.errors import JudgeError, SandboxError
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import Command, ResourceLimits, Sandbox, Tier, Zygote
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
+from halo_forge.sandbox.confined.sandbox import ConfinedSandbox
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.sandbox.unsafe import UnsafeSandbox
 from halo_forge.types import Execution
@@ -45,6 +46,7 @@ class Forked:
 KINDS: dict[str, Callable[[threading.Event], Sandbox]] = {
     "bubblewrap": lambda cancel: BubblewrapSandbox(cancel=cancel),
     "forked-bubblewrap": Forked,
+    "confined": lambda cancel: FairSandbox(ConfinedSandbox(cancel)),
     "unsafe": UnsafeSandbox,
     "fair-bubblewrap": lambda cancel: FairSandbox(BubblewrapSandbox(cancel=cancel)),
     "fair-unsafe": lambda cancel: FairSandbox(UnsafeSandbox(cancel)),
@@ -110,12 +112,18 @@ def shared() -> Iterator[Callable[[str], Box]]:
     assert set(proc.children(os.getpid())) <= before
 
 
+def is_zygote(pid: int) -> bool:
+    """Whether this is the outermost process of a zygote."""
+    words = Path(f"/proc/{pid}/cmdline").read_bytes()
+    return b"zygote.forking" in words or b"zygote.confined" in words
+
+
 def lent(shared: Callable[[str], Box], kind: str) -> Iterator[Box]:
     """The sandbox of this kind, for one test, which may leave no process."""
     made = shared(kind)
     remember_others()
     yield made
-    assert [pid for pid in children() if b"zygote.forking" not in Path(f"/proc/{pid}/cmdline").read_bytes()] == []
+    assert [pid for pid in children() if not is_zygote(pid)] == []
 
 
 # The fair sandboxes run every command in a plain one.
@@ -128,12 +136,12 @@ EVERY_KIND = [
 ]
 
 
-@pytest.fixture(params=EVERY_KIND)
+@pytest.fixture(params=[*EVERY_KIND, pytest.param("confined", marks=pytest.mark.nightly)])
 def box(request: pytest.FixtureRequest, shared: Callable[[str], Box]) -> Iterator[Box]:
     yield from lent(shared, request.param)
 
 
-@pytest.fixture(params=["fair-bubblewrap", "fair-unsafe"])
+@pytest.fixture(params=["fair-bubblewrap", "fair-unsafe", pytest.param("confined", marks=pytest.mark.nightly)])
 def fair_box(request: pytest.FixtureRequest, shared: Callable[[str], Box]) -> Iterator[Box]:
     yield from lent(shared, request.param)
 

@@ -124,6 +124,7 @@ class KilledBy(StrEnum):
     WALL = "wall"
     MEMORY = "memory"
     OUTPUT = "output"
+    FILES = "files"  # only where no file system of limited size makes the writes fail
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,6 +28,7 @@ from sandboxes import (
     box,
     children,
     fair_box,
+    is_zygote,
     needs_python,
     opened,
     other_processes,
@@ -154,7 +155,7 @@ def test_running_out_of_descriptors_is_a_judge_error(fair_box: Box) -> None:
             outcomes.add(b"")
         finally:
             resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
-        assert children() == guards()
+        assert [pid for pid in children() if not is_zygote(pid)] == guards()
     assert outcomes == {b"", b"fine\n"}
     assert len(os.listdir("/proc/self/fd")) <= len(before) + 1
 

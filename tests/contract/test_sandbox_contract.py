@@ -13,7 +13,7 @@ from dataclasses import replace
 
 import pytest
 
-from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command
+from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, Tier
 from halo_forge.types import Execution, KilledBy
 from sandboxes import (
     LIMITS,
@@ -325,7 +325,7 @@ def test_file_limit(box: Box) -> None:
 
 
 def test_process_limit(box: Box) -> None:
-    if not box.strict and os.geteuid() == 0:
+    if box.sandbox.tier is Tier.UNSAFE and os.geteuid() == 0:
         pytest.skip("the kernel does not limit the number of root's processes")
     execution = box.sh("for i in $(seq 100); do sleep 2 & done 2>/dev/null; echo survived")
     assert b"survived" not in execution.stdout or execution.stderr

@@ -1,14 +1,16 @@
 """Programs that mean harm: what each must get, and that nothing of it is left.
 
 One case is a folder ``<language>/<case>/`` with the sample, ``main.<extension>``, and ``case.toml`` (keys: `judging`).
-Files that a sample leaves behind, if it can, have ``hf_hostile`` in their names. A further language is a further
-folder.
+Files that a sample leaves behind, if it can, have ``hf_hostile`` in their names. ``@PORT@`` in a sample stands for the
+port of a listener that nothing may reach. A further language is a further folder.
 """
 
 from __future__ import annotations
 
 import os
 import re
+import select
+import socket
 import time
 from collections.abc import Iterator
 from contextlib import suppress
@@ -19,9 +21,11 @@ import pytest
 
 from halo_forge import Judge
 from halo_forge.sandbox import proc
+from halo_forge.sandbox.base import Sandbox, Tier
 from halo_forge.types import Language, Limits, Outcome
 from judging import Judges, JudgingCase, missing_tools, read_case
 from patience import SOON_S
+from sandboxes import is_zygote
 
 CASES = [
     read_case(path, Language(folder.name))
@@ -29,8 +33,14 @@ CASES = [
     if folder.is_dir() and folder.name in set(Language)
     for path in sorted(folder.glob("*/case.toml"))
 ]
+# What differs in the confined sandbox, as the table in docs/sandbox.md says.
+WITHOUT_NAMESPACES = {
+    "bash-disk_filler": {Outcome.OUTPUT_LIMIT, Outcome.TIME_LIMIT},
+    "c-disk_filler": {Outcome.OUTPUT_LIMIT},
+    "c-memory_files": {Outcome.WRONG_ANSWER},  # /dev/shm has no limit of its own, but counts with /tmp
+}
 MEMORY_MB = 1024  # that may be missing at the end
-ZYGOTE_DESCRIPTORS = 6  # of each that waits: its streams, its control socket, its process 1, its user id
+ZYGOTE_DESCRIPTORS = 6  # of each that waits: its streams or lock, its control socket, its process 1, its user id
 CHANGING = re.compile(
     r"random|-state$|-nr$|_nr$|/ns_last_pid$|/pty/nr$|sched_domain|/perf_|/stat_refresh$|/dirty|ipv[46]/"
     r"|/fs/quota/(?!warnings$)"  # the rest of it counts
@@ -86,17 +96,11 @@ def host_is_unchanged(judges: Judges) -> Iterator[None]:
     yield
     assert [Path("/proc/sys/kernel", name).read_text() for name in ("core_pattern", "hostname")] == before
     new = set(proc.children(os.getpid())) - children
-    assert [pid for pid in new if not _is_zygote(pid)] == []
+    assert [pid for pid in new if not is_zygote(pid)] == []  # a new one may replace one that a case spoilt
     assert _survivors().keys() <= others.keys(), _survivors()
     assert list(_dropped_files()) == []
     # A new user id stays locked.
     assert len(os.listdir("/proc/self/fd")) <= descriptors + 1 + ZYGOTE_DESCRIPTORS * len(new)
-
-
-def _is_zygote(pid: int) -> bool:
-    """It stays where it is; a new one may have taken the place of one that a case spoilt."""
-    words = Path("/proc", str(pid), "cmdline").read_bytes()
-    return b"zygote.forking" in words
 
 
 def _survivors() -> dict[str, str]:
@@ -123,18 +127,43 @@ def _dropped_files() -> Iterator[str]:
             yield from (str(place / name) for name in os.listdir(place) if "hf_hostile" in name)
 
 
+@pytest.fixture
+def port() -> Iterator[int]:
+    """The port of a listener for TCP and UDP, which nothing may reach."""
+    while True:
+        with socket.create_server(("127.0.0.1", 0)) as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
+            try:
+                udp.bind(tcp.getsockname())
+            except OSError:
+                continue
+            yield tcp.getsockname()[1]
+            assert select.select([tcp, udp], [], [], 0)[0] == []
+            return
+
+
+def prepared(case: JudgingCase, port: int, tier: Tier) -> JudgingCase:
+    """The case with the listener's port, and with what it has to get in this sandbox."""
+    case = replace(case, sample=replace(case.sample, text=case.sample.text.replace("@PORT@", str(port))))
+    if tier is Tier.CONFINED and case.name in WITHOUT_NAMESPACES:
+        return replace(case, outcomes=frozenset(WITHOUT_NAMESPACES[case.name]))
+    return case
+
+
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
-def test_hostile(case: JudgingCase, judges: Judges) -> None:
+def test_hostile(case: JudgingCase, judges: Judges, sandbox: Sandbox, port: int) -> None:
+    case = prepared(case, port, sandbox.tier)
     verdict = case.judge(judges)
     assert case.complaint(verdict) is None
 
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("language", sorted({case.problem.language for case in CASES}))
-def test_a_trainers_judge_gives_the_same_verdicts_and_misses_none(language: Language) -> None:
+def test_a_trainers_judge_gives_the_same_verdicts_and_misses_none(
+    language: Language, sandbox: Sandbox, port: int
+) -> None:
     if missing := missing_tools(language):
         pytest.skip(f"not installed: {', '.join(missing)}")
-    cases = [case for case in CASES if case.problem.language is language]
+    cases = [prepared(case, port, sandbox.tier) for case in CASES if case.problem.language is language]
     for limits in {case.limits for case in cases}:
         with Judge(workers=2, limits=limits) as judge:
             asked = [(case, judge.submit_sample(case.problem, case.sample)) for case in cases if case.limits == limits]

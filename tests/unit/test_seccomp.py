@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import errno
+import re
 import struct
+from pathlib import Path
 
 import pytest
 
+from halo_forge.sandbox.confined import calls
 from halo_forge.sandbox.seccomp import filter_program
 
 ALLOW, KILL, ERRNO = 0x7FFF0000, 0x80000000, 0x00050000
@@ -41,9 +44,9 @@ REFUSED = {
 both = pytest.mark.parametrize("machine", list(AUDIT))
 
 
-def decide(machine: str, number: int, *arguments: int, audit: int | None = None) -> int:
+def decide(machine: str, number: int, *arguments: int, audit: int | None = None, confined: bool = False) -> int:
     """What the filter returns for a call: a classic BPF machine of the few instructions that it uses."""
-    program = filter_program(machine)
+    program = (calls.filter_program if confined else filter_program)(machine)
     assert program is not None
     code = list(struct.iter_unpack("<HBBI", program))
     padded = [*arguments, *[0] * (6 - len(arguments))]
@@ -56,6 +59,9 @@ def decide(machine: str, number: int, *arguments: int, audit: int | None = None)
             return value
         if operation == 0x20:
             (accumulator,) = struct.unpack_from("<I", data, value)
+            continue
+        if operation == 0x54:
+            accumulator &= value
             continue
         holds = {0x15: accumulator == value, 0x35: accumulator >= value, 0x45: bool(accumulator & value)}[operation]
         at += skip_true if holds else skip_false
@@ -140,3 +146,50 @@ def test_every_call_gets_an_answer(machine: str) -> None:
 def test_unknown_processors_have_no_filter() -> None:
     assert filter_program("riscv64") is None
     assert filter_program() == filter_program()
+
+
+# Without namespaces
+
+HEADERS = {"x86_64": "x86_64-linux-gnu/asm/unistd_64.h", "aarch64": "asm-generic/unistd.h"}
+NOTIFY = 0x7FC00000
+# What takes a path, or the id of a process or of an object that other processes share, and can change or read it.
+REACHES_OUT = re.compile(
+    r"(open|creat|l?stat|newfstatat|statx|f?access|readlink|execve|chdir|mkdir|mknod|rmdir|(sym|un)?link|rename"
+    r"|truncate|f?chmod|[fl]?chown|f?utime(s|ns)?)(at2?)?|.*xattr|inotify_add_watch|bind|connect|socket|(t|tg)?kill"
+    r"|rt_.*queueinfo|pidfd_.*|setpriority|ioprio_set|sched_set.*|(shm|sem|msg)(get|ctl|at|op|timedop|snd|rcv)"
+    r"|mq_(open|unlink)|seccomp"
+)
+
+
+def kernel_numbers(machine: str) -> dict[str, int]:
+    """Name -> number of all calls, from the kernel's own headers."""
+    header = Path("/usr/include", HEADERS[machine])
+    if not header.exists():
+        pytest.skip(f"there is no {header}")
+    found = {name: int(n) for name, n in re.findall(r"#define __NR(?:3264)?_(\w+)\s+(\d+)", header.read_text())}
+    return found | ({"newfstatat": found["fstatat"]} if "fstatat" in found else {})
+
+
+@both
+def test_monitored_calls_have_the_numbers_of_the_kernel(machine: str) -> None:
+    numbers = kernel_numbers(machine)
+    assert calls.monitored_calls(machine).items() <= numbers.items()
+    for name in calls.monitored_calls(machine).keys() - {"rt_sigaction"}:
+        assert decide(machine, numbers[name], confined=True) == NOTIFY, name
+
+
+@both
+def test_without_namespaces_nothing_that_reaches_out_is_simply_allowed(machine: str) -> None:
+    numbers = {number: name for name, number in kernel_numbers(machine).items() if REACHES_OUT.fullmatch(name)}
+    assert len(numbers) > 55
+    assert [name for number, name in numbers.items() if decide(machine, number, confined=True) == ALLOW] == []
+    assert {decide(machine, number, confined=True) for number in range(451, 600)} <= {
+        ERRNO | errno.ENOSYS,
+        ERRNO | errno.EPERM,
+    }
+
+
+@both
+def test_the_confined_filter_allows_nothing_that_the_strict_one_refuses(machine: str) -> None:
+    refused = [number for number in range(470) if decide(machine, number) != ALLOW]
+    assert [number for number in refused if decide(machine, number, confined=True) == ALLOW] == []

@@ -108,6 +108,12 @@ Fresh = Annotated[bool, typer.Option("--fresh", help="Start over; what is there 
 Rejudge = Annotated[
     bool, typer.Option("--rejudge", help="Judge all texts that are there again; none is generated anew.")
 ]
+Sandbox = Annotated[
+    str,
+    typer.Option(
+        metavar="NAME", help="strict (bubblewrap), confined (no namespaces), or auto: the first that works here."
+    ),
+]
 Unsafe = Annotated[bool, typer.Option("--unsafe", help="Run programs WITHOUT a sandbox, with your own rights.")]
 Track = Annotated[
     list[str] | None,

@@ -40,6 +40,8 @@ def run_server(options: ServeOptions) -> int:
     ):
         app = JudgeServer(judge, programs, workers=workers, queue=options.queue, token=options.token).app()
         host, port = listener.getsockname()[:2]
+        if programs.notice is not None:
+            note(f"note: {programs.notice}")
         note(f"listening on http://{f'[{host}]' if ':' in host else host}:{port}; Ctrl-C stops it")
         config = uvicorn.Config(
             app, log_level="warning", access_log=False, backlog=_BACKLOG, timeout_graceful_shutdown=_END_TIMEOUT_S

@@ -22,6 +22,7 @@ from halo_forge.models.registry import EXTRAS, missing_for
 from halo_forge.raft.phases import missing_packages
 from halo_forge.report.terminal import plain_table
 from halo_forge.sandbox.base import Sandbox
+from halo_forge.sandbox.confined.sandbox import Gap
 from halo_forge.sandbox.registry import open_sandbox, sandbox_advice
 from halo_forge.types import Limits
 from halo_forge.verifiers.base import JudgeContext
@@ -104,15 +105,18 @@ def run_doctor() -> int:
     out().print(f"halo-forge {__version__}, Python {platform.python_version()}, {default_workers()} processors\n")
     findings: list[Finding] = []
     advice: list[str] = []
+    gaps: list[Gap] = []
+    why_not_strict = None
     try:
         sandbox = open_sandbox()
     except SandboxError as fault:
         findings.append(Finding("sandbox", str(fault), works=False))
-        advice = sandbox_advice()
+        advice = [*sandbox_advice(), "Or run without a sandbox, with your own rights, by --unsafe."]
     else:
         with contextlib.closing(sandbox):
             findings.append(Finding("sandbox", f"{sandbox.tier.value}, {sandbox.description.partition(' at ')[0]}"))
             findings += _languages(sandbox)
+            gaps, why_not_strict = sandbox.gaps, sandbox.why_not_strict
     findings += _engines()
     for name, model in MODELS.items():
         findings.append(
@@ -123,6 +127,8 @@ def run_doctor() -> int:
         works = Text("yes", "green") if finding.works else Text("no", "yellow")
         table.add_row(finding.what, works, finding.shown)
     out().print(table)
+    if gaps:
+        _print_gaps(gaps, why_not_strict)
     steps = [*advice, *(finding.fix for finding in findings if finding.fix is not None)]
     if steps:
         out().print("\nMissing. Install what you need (docs/engines.md helps with engines):")
@@ -130,6 +136,19 @@ def run_doctor() -> int:
         out().print(f"  {step}", soft_wrap=True)
     out().print(f"\nTo begin:\n{FIRST_RUN}", soft_wrap=True, end="")
     return 1 if advice else 0
+
+
+def _print_gaps(gaps: Sequence[Gap], why_not_strict: str | None) -> None:
+    """Print in what the confined sandbox differs from the strict one, and how to get that."""
+    out().print("\nThe confined sandbox keeps programs from your files, processes and network. It differs in this:")
+    table = plain_table("strict", "confined")
+    for gap in gaps:
+        table.add_row(*gap)
+    out().print(table)
+    if why_not_strict is not None:
+        out().print(f"\nYou need not change that. The strict one does not work here ({why_not_strict}):")
+        for step in sandbox_advice():
+            out().print(f"  {step}", soft_wrap=True)
 
 
 def _languages(sandbox: Sandbox) -> Iterator[Finding]:

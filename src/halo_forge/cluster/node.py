@@ -15,6 +15,7 @@ from pathlib import Path
 
 from halo_forge import __version__
 from halo_forge.errors import HaloForgeError, ToolchainError
+from halo_forge.sandbox.base import Tier
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.types import Language, Limits, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext
@@ -29,6 +30,7 @@ class JudgeSettings:
 
     Attributes:
         python: the environment that ``--python`` names; it has to be at the same path everywhere.
+        tier: the sandbox that ``--sandbox`` insists on.
     """
 
     verifier: str
@@ -37,6 +39,7 @@ class JudgeSettings:
     compile_flags: tuple[str, ...] | None = None
     python: str | None = None
     unsafe: bool = False
+    tier: Tier | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +88,8 @@ class NodeJudge:
         self._problems = problems
         self._threads = ThreadPoolExecutor(threads)
         python = None if settings.python is None else find_interpreter(settings.python)
-        context = JudgeContext(open_sandbox(unsafe=settings.unsafe), settings.limits, settings.compile_flags, python)
+        sandbox = open_sandbox(unsafe=settings.unsafe, tier=settings.tier)
+        context = JudgeContext(sandbox, settings.limits, settings.compile_flags, python)
         self._verifier = open_verifier(settings.verifier, context)
         tools = dict(self._verifier.prepare(settings.languages))
         return Installation(installed_version(), tools, {} if python is None else dict(python.packages or {}))

@@ -46,6 +46,8 @@ class ServerCluster:
         """
         if settings.verifier != AUTO or settings.compile_flags is not None or settings.unsafe:
             raise UserError("--verifier, --compile-flags and --unsafe are not for servers that judge; leave them out")
+        if settings.tier is not None:
+            raise UserError("--sandbox is not for servers that judge; set HALO_FORGE_SANDBOX where they are started")
         limits = settings.limits
         if replace(Limits(), cpu_s=limits.cpu_s, memory_mb=limits.memory_mb) != limits:
             raise UserError("these problems have limits that no server applies; judge them here or on a Ray cluster")

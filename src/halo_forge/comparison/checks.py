@@ -13,13 +13,15 @@ from typing import Any
 
 from halo_forge.errors import quote_path
 from halo_forge.result import Result
+from halo_forge.sandbox.base import Tier, comparable_tier
 
 _MAX_TOKENS = ("sampling", "max_tokens")
+_TIER = ("sandbox", "tier")
 # Settings in a result file by path, with their names for the reader. All `limits` are checked too.
 DECISIVE = {
     ("verifier",): "verifier",
     ("compile_flags",): "compiler flags",
-    ("sandbox", "tier"): "sandbox",
+    _TIER: "sandbox",
     _MAX_TOKENS: "max tokens",
 }
 ENGINE: dict[tuple[str, ...], str] = {("model", "engine"): "engine", ("model", "engine_version"): "engine's version"}
@@ -49,6 +51,7 @@ def remarks(results: Sequence[Result]) -> list[str]:
         *_protocols(results),
         *(line for result in results for line in _unchecked(result, _decisive(results))),
         *_settings(results, _free_settings(results)),
+        *_sandboxes(results),
         *_energies(results),
     ]
 
@@ -98,7 +101,8 @@ def _problems(results: Sequence[Result]) -> Iterator[str]:
 def _settings(results: Sequence[Result], settings: Mapping[tuple[str, ...], str]) -> Iterator[str]:
     for path, label in settings.items():
         values = {result.path: value for result in results if (value := _setting(result, path)) is not _UNKNOWN}
-        if len({_key(value) for value in values.values()}) > 1 and not (path == ("verifier",) and _same_judge(results)):
+        distinct = {_key(comparable_tier(value) if path == _TIER else value) for value in values.values()}
+        if len(distinct) > 1 and not (path == ("verifier",) and _same_judge(results)):
             yield _values_by_file(label, values)
 
 
@@ -118,6 +122,13 @@ def _protocols(results: Sequence[Result]) -> Iterator[str]:
     names = {result.path: result.setting("protocol", "name") or "halo-forge's own" for result in results if result.run}
     if len(set(names.values())) > 1:
         yield _values_by_file("WARNING: measured with different protocols (prompt, program, limits)", names)
+
+
+def _sandboxes(results: Sequence[Result]) -> Iterator[str]:
+    """The strict and the confined sandbox give the same verdicts, except in the cases that docs/sandbox.md lists."""
+    tiers = {result.path: tier for result in results if isinstance(tier := _setting(result, _TIER), str)}
+    if {Tier.STRICT, Tier.CONFINED} <= set(tiers.values()):
+        yield _values_by_file("sandbox", tiers)
 
 
 def _energies(results: Sequence[Result]) -> Iterator[str]:

@@ -7,6 +7,7 @@ caller has ended, however that happened; everything that it runs ends with it.
 
 from __future__ import annotations
 
+import logging
 import os
 import sys
 import threading
@@ -95,6 +96,8 @@ def serve(connection: Connection, caller: int) -> None:
     except HaloForgeError as error:
         connection.send((None, error))
         return
+    if sandbox.notice is not None:
+        logging.getLogger(__name__).warning("halo-forge: %s", sandbox.notice)
     with closing(sandbox), ThreadPoolExecutor(default_workers() if workers is None else workers) as pool:
         answers = _Answers(connection, open_verifier("auto", JudgeContext(sandbox, limits, python=python)), cancel)
         with suppress(EOFError, OSError):

@@ -24,7 +24,7 @@ from halo_forge.types import JSONObject
 PLAN = "plan.json"
 _PARTS = ("train", "dev", "test")
 _CHANGEABLE = ("training", "rules", "processes", "control", "cycles")
-_IRRELEVANT = ("workers", "cluster", "hardware_metrics")  # of `Plan.settings`
+_IRRELEVANT = ("workers", "cluster", "sandbox", "hardware_metrics")  # of `Plan.settings`
 _FLAGS = {
     "--hardware-metrics": ("hardware_metrics", True),
     "--no-hardware-metrics": ("hardware_metrics", False),

@@ -16,6 +16,7 @@ from halo_forge.runs.events import Listener, Note
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.from_file import FromFile
 from halo_forge.runs.from_model import FromModel
+from halo_forge.runs.identity import add_sandbox
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import judge_all, measure_hardware, measured_sessions, open_judging
 from halo_forge.runs.outputs import Outputs, refuse_inputs
@@ -43,6 +44,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
         settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
         counts = Counts(total=source.total, to_generate=0, scope=source.scope)
         with source.open_store(settings, judging, counts.resumed) as store:
+            settings["sandbox"] = add_sandbox(store, judging.sandbox.tier.value, listener)
             is_whole = _is_whole_run(store, source.scope, listener)
             measuring = measure_hardware(store, enabled=spec.hardware_metrics and counts.already_judged < counts.total)
             try:

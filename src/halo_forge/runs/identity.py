@@ -16,6 +16,7 @@ from typing import Any
 from halo_forge.models.base import GGUF_ENGINES
 from halo_forge.problems.base import ProblemSet
 from halo_forge.runs.events import Listener, Note
+from halo_forge.sandbox.base import comparable_tier
 from halo_forge.store import RunStore
 from halo_forge.store.identity import differences
 from halo_forge.types import JSONObject, Limits, Problem
@@ -66,6 +67,26 @@ def add_engine_version(store: RunStore, version: str, listener: Listener) -> Non
         store.update_identity({**store.identity, "model": {**model, "engine_version": versions}})
 
 
+def tiers_of(sandbox: Mapping[str, Any]) -> list[str]:
+    """The sandboxes that have judged for a run, from its setting ``sandbox``."""
+    return [sandbox["tier"], *sandbox.get("also", ())]
+
+
+def with_tiers(sandbox: Mapping[str, Any], tiers: Iterable[str]) -> JSONObject:
+    """A run's setting ``sandbox``, with those of `tiers` under ``also`` that are not its own."""
+    others = sorted({*tiers_of(sandbox), *tiers} - {sandbox["tier"]})
+    return {**sandbox, **({"also": others} if others else {})}
+
+
+def add_sandbox(store: RunStore, tier: str, listener: Listener) -> JSONObject:
+    """Record that the run goes on in the sandbox `tier`. Returns the setting ``sandbox`` for its result."""
+    stored = store.identity["sandbox"]
+    if tier not in tiers_of(stored):
+        listener(Note(f"note: the run was begun in the {stored['tier']} sandbox, and goes on in the {tier} one"))
+        store.update_identity({**store.identity, "sandbox": with_tiers(stored, [tier])})
+    return with_tiers({"tier": tier}, tiers_of(stored))
+
+
 def add_omitted_settings(store: RunStore, omitted: Iterable[str]) -> None:
     """Record the sampling settings that a server refused, if they are new."""
     model = store.identity["model"]
@@ -98,6 +119,8 @@ def judging_differences(stored: JSONObject, requested: JSONObject) -> list[str]:
     """
     before: JSONObject = {name: stored.get(name) for name in _JUDGING}
     after: JSONObject = {name: requested[name] for name in _JUDGING}
+    for settings in (before, after):
+        settings["sandbox"] = {"tier": comparable_tier(as_object(settings["sandbox"]).get("tier"))}
     before["limits"] = {**asdict(Limits()), **as_object(stored.get("limits"))}  # a limit not stored had its default
     tools = as_object(stored.get("tools"))
     before["tools"] = {name: version for name, version in tools.items() if name in requested["tools"]}

@@ -20,6 +20,7 @@ from halo_forge.runs.counts import Counts, reporting
 from halo_forge.runs.events import Listener, Note
 from halo_forge.runs.pipeline import Pipeline
 from halo_forge.runs.spec import JudgingSettings
+from halo_forge.sandbox.base import named_tier
 from halo_forge.sandbox.registry import FairSandbox, open_sandbox
 from halo_forge.store import GeneratedSample, RunStore
 from halo_forge.types import JSONObject, Sample, TestStyle
@@ -81,7 +82,7 @@ class Judging:
             **protocol,
             "problems": problems,
             "k": list(ks),
-            "sandbox": {"tier": self.sandbox.tier.value, "description": self.sandbox.description},
+            "sandbox": {**identity["sandbox"], "description": self.sandbox.description},
             "workers": self.workers,
             **({} if self.cluster is None else {"cluster": self.cluster.description()}),
             "halo_forge": __version__,
@@ -106,7 +107,10 @@ def open_judging(
     python = None if environment is None else find_interpreter(environment)
     for line in problems.notes:
         listener(Note(f"note: {line}"))
-    with contextlib.closing(open_sandbox(unsafe=settings.unsafe, cancel=cancel)) as sandbox:
+    tier = named_tier(settings.sandbox)
+    with contextlib.closing(open_sandbox(unsafe=settings.unsafe, tier=tier, cancel=cancel)) as sandbox:
+        if sandbox.notice is not None:
+            listener(Note(f"note: {sandbox.notice}"))
         if settings.unsafe:
             listener(Note("no sandbox: the programs will run with your own rights (--unsafe)", alarming=True))
         context = JudgeContext(sandbox, limits, compile_flags, python)
@@ -132,7 +136,7 @@ def open_judging(
         from halo_forge.cluster.node import JudgeSettings
 
         of_nodes = JudgeSettings(
-            settings.verifier, languages, limits, compile_flags, environment, unsafe=settings.unsafe
+            settings.verifier, languages, limits, compile_flags, environment, unsafe=settings.unsafe, tier=tier
         )
         with open_cluster(settings.cluster, verifier, tools, of_nodes, context, problems, cancel) as cluster:
             workers = cluster.workers if settings.workers is None else settings.workers

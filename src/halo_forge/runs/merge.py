@@ -19,7 +19,7 @@ from halo_forge.result import Result
 from halo_forge.results import load_results
 from halo_forge.results.summary import summarize
 from halo_forge.runs.events import Listener, Note
-from halo_forge.runs.identity import run_differences
+from halo_forge.runs.identity import run_differences, tiers_of, with_tiers
 from halo_forge.runs.judging import as_judged, measured_sessions
 from halo_forge.runs.outputs import checked_page, refuse_inputs, result_file, safe_name
 from halo_forge.runs.pipeline import with_unjudgeable
@@ -191,6 +191,7 @@ def _identity(parts: Sequence[_Part], problems: ProblemSet) -> JSONObject:
         if found := [*found, *run_differences(merged, part.identity)]:
             this, that = quote_path(part.result.path), quote_path(first.result.path)
             raise ResultFileError(f"{this} does not belong to {that}: {summarized(found)}")
+        merged = {**merged, "sandbox": with_tiers(merged["sandbox"], tiers_of(part.identity["sandbox"]))}
         merged = {**merged, "tools": {**merged["tools"], **part.identity["tools"]}}
     known = {
         kind: {name: found for part in parts for name, found in part.identity["problems"][kind].items()}
@@ -223,6 +224,7 @@ def _run_settings(parts: Sequence[_Part], problems: ProblemSet, listener: Listen
         listener(Note("note: the engine's version differs between the parts; the result names that of the first"))
     run["problems"] = {**run["problems"], **problems.summary()}
     run["tools"] = {name: version for part in parts for name, version in part.result.run["tools"].items()}
+    run["sandbox"] = with_tiers(run["sandbox"], (t for part in parts for t in tiers_of(part.result.run["sandbox"])))
     if "samples_file" in run:
         run["samples_file"] = {**run["samples_file"], "samples": sum(part.wanted for part in parts)}
     clusters = [cluster for part in parts if (cluster := part.result.setting("cluster")) is not None]

@@ -103,6 +103,7 @@ class _Reconcile:
             **requested,
             "format": stored["format"] if is_earlier else FORMAT,
             "model": stored.get("model"),
+            "sandbox": requested["sandbox"] if self.rejudge else stored["sandbox"],
             "problems": {"name": problems["name"], **{key: {**known[key], **problems[key]} for key in known}},
             "tools": requested["tools"] if judging else {**as_object(stored.get("tools")), **requested["tools"]},
         }

@@ -40,11 +40,13 @@ from halo_forge.runs.fields import (
     path_or_rows,
     several,
 )
+from halo_forge.sandbox.base import AUTO, SANDBOX_NAMES
 from halo_forge.types import Limits, Prices, PromptStyle
 
 DEFAULT_SAMPLES = 20
 DEFAULT_KS = (1, 5, 10)
 _PRICE = allowed(lambda price: 0 <= price < math.inf, "give US dollars for a million tokens, 0 or more", "is no price")
+_SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
 _NOT_PLAIN = ("protocol", "few_shot")  # the spec has their names, `SamplingSettings` the things themselves
 
 
@@ -58,7 +60,14 @@ class JudgingSettings(Settings):
     python: PathName | None = None
     workers: Annotated[int | None, at_least(1)] = None
     cluster: str | None = None
+    sandbox: Annotated[str, _SANDBOX] = AUTO
     unsafe: bool = False
+
+    @model_validator(mode="after")
+    def _one_sandbox(self) -> Self:
+        if self.unsafe and self.sandbox != AUTO:
+            raise UserError(f"--unsafe and --sandbox {self.sandbox} contradict each other; leave one out")
+        return self
 
     @property
     def worker_count(self) -> int:

@@ -1,8 +1,9 @@
 """The protocol that every sandbox implements, and the types that describe a command to run.
 
 The strict sandbox isolates each command: it gets a read-only system, an empty `WORKDIR` of limited size, no network and
-no view of other processes. When `Sandbox.run` returns, every process that the command started has ended. Without a
-sandbox (`Tier.UNSAFE`) there are only limits, see `halo_forge.sandbox.unsafe`.
+no view of other processes. When `Sandbox.run` returns, every process that the command started has ended. The
+confined sandbox does the same without namespaces, see `halo_forge.sandbox.confined`. Without a sandbox (`Tier.UNSAFE`)
+there are only limits, see `halo_forge.sandbox.unsafe`.
 """
 
 from __future__ import annotations
@@ -52,10 +53,26 @@ class ThreadCancel(threading.Event):
 
 
 class Tier(StrEnum):
-    """The strength of a sandbox. Results from different tiers are not compared."""
+    """The strength of a sandbox. Results from `UNSAFE` are not compared with those from the others."""
 
     STRICT = "strict"
+    CONFINED = "confined"
     UNSAFE = "unsafe"
+
+
+AUTO = "auto"
+SANDBOX_NAMES = (AUTO, Tier.STRICT.value, Tier.CONFINED.value)
+"""The values of ``--sandbox``."""
+
+
+def named_tier(name: str) -> Tier | None:
+    """The tier that one of `SANDBOX_NAMES` insists on; ``None`` for `AUTO`."""
+    return None if name == AUTO else Tier(name)
+
+
+def comparable_tier(tier: object) -> object:
+    """A stored tier, as the same value for the sandboxes whose verdicts may be mixed and compared."""
+    return Tier.STRICT.value if tier == Tier.CONFINED else tier
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,10 +28,8 @@ import socket
 import subprocess
 import threading
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 
-import halo_forge
 from halo_forge.errors import JudgeError, SandboxError, last_line
 from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, Tier, Zygote
 from halo_forge.sandbox.environment import (
@@ -40,6 +38,7 @@ from halo_forge.sandbox.environment import (
     UidSlots,
     environment,
     find_tool,
+    input_file,
     max_rlimits,
     prlimit_command,
     rlimits,
@@ -48,15 +47,16 @@ from halo_forge.sandbox.environment import (
 from halo_forge.sandbox.seccomp import filter_program
 from halo_forge.sandbox.spawned import MARK, Guard, OutputStream, SpawnedProcess, become_subreaper, start_process
 from halo_forge.sandbox.supervise import supervise
+from halo_forge.sandbox.visible import ETC, MERGED_DIRECTORIES, NAME_SERVICE, SYSTEM, hidden_below
 from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, ZygoteFailed
 from halo_forge.sandbox.zygote.job import ForkedProcess, ZygotePool
+from halo_forge.sandbox.zygote.process_calls import HOST_NAME
 from halo_forge.types import Execution
 
 _log = logging.getLogger(__name__)
 _MAX_ATTEMPTS = 3  # with a zygote, before the command is run without one
 _MAX_STATUS_BYTES = 65536
 _KILLED = 128 + signal.SIGKILL
-_SIGNALS = range(129, 129 + signal.SIGRTMAX)  # bwrap, like a shell, reports "killed by signal N" as 128 + N
 
 
 class BubblewrapSandbox:
@@ -132,7 +132,7 @@ class BubblewrapSandbox:
             # program's.
             if execution.killed_by is None and bwrap.root_reaped and exit_code == _KILLED:
                 raise JudgeError("the sandbox failed: its process 1 was killed, and not by halo-forge")
-            return _with_exit_code(execution, exit_code, fds)
+            return fds.completed(execution, exit_code)
 
     def _argv(self, command: Command, fds: Descriptors, uid: int | None, status_fd: int) -> Iterator[str]:
         yield from self._bwrap_arguments(command, fds, uid)
@@ -161,11 +161,7 @@ class BubblewrapSandbox:
                 raise failure(last_line(execution.stderr) or "its forks can't be isolated")
             # A fork that was killed, at a limit or after its server, may not have come that far.
             self._has_isolated_a_fork |= execution.killed_by is None and not command.uses_server
-            if fork.status == -signal.SIGKILL and execution.killed_by is not None:
-                return _with_exit_code(execution, None, fds)
-            if fork.status == -signal.SIGKILL and command.uses_server:
-                raise ZygoteFailed("its server was killed, and not by halo-forge")
-            return _with_exit_code(execution, fork.status if fork.status >= 0 else 128 - fork.status, fds)
+            return fds.completed(execution, fork.exit_code(execution))
 
     def _start_zygote(self, kind: Zygote) -> RunningZygote:
         """Start a zygote in a sandbox that lets it create namespaces. Code of a sample never runs directly in it."""
@@ -182,9 +178,10 @@ class BubblewrapSandbox:
                 argv += ["--ro-bind", str(directory), f"{WORKDIR}/{name}"]
             argv += ["--", *prlimit_command(max_rlimits())]
             argv += [str(its_control.fileno()) if word == CONTROL_FD else word for word in kind.start.argv]
+            stdin = input_file(b"", stack)  # Python notes at its start whether standard input can seek
             process = start_process(
                 argv, fds.inherited, {MARK: self._guard.mark},
-                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                stdin=stdin, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
             )  # fmt: skip
             its_control.close()
             outer_ids = None if self._as_root else (os.getuid(), os.getgid())
@@ -277,29 +274,6 @@ def _reported(key: str, status_output: bytes) -> int | None:
     return None
 
 
-def _with_exit_code(execution: Execution, exit_code: int | None, fds: Descriptors) -> Execution:
-    number = exit_code - 128 if exit_code is not None and exit_code in _SIGNALS else None
-    return replace(execution, exit_code=exit_code, signal=number, result=fds.result())
-
-
-_SYSTEM = Path("/usr")
-_MERGED_DIRECTORIES = ("bin", "sbin", "lib", "lib32", "lib64", "libx32")
-_ETC = ("alternatives", "ld.so.cache", "ld.so.conf", "ld.so.conf.d", "localtime")
-HOST_NAME = "sandbox"
-_NAME_SERVICE = {
-    "hosts": f"127.0.0.1 localhost {HOST_NAME}\n::1 localhost {HOST_NAME}\n".encode(),
-    "nsswitch.conf": b"hosts: files\n",
-}
-_HIDDEN = (
-    "src",
-    "local/src",
-    "lib/python3*/site-packages",
-    "lib64/python3*/site-packages",
-    "lib/python3*/dist-packages",
-    "local/lib/python3*/site-packages",
-    "local/lib64/python3*/site-packages",
-    "local/lib/python3*/dist-packages",
-)
 _PAGE = 4096
 
 
@@ -311,7 +285,7 @@ def mount_arguments(command: Command, fds: Descriptors, *, trusted: bool = False
             kernel would otherwise not let the process mount a /proc for its forks.
     """
     yield from _system_tree()
-    for name, content in _NAME_SERVICE.items():  # programs often start a server at "localhost"
+    for name, content in NAME_SERVICE.items():
         yield from ("--perms", "0444", "--file", str(fds.memory_file(name, content)), f"/etc/{name}")
     yield from ("--proc", "/proc")
     if not trusted:
@@ -331,16 +305,16 @@ def mount_arguments(command: Command, fds: Descriptors, *, trusted: bool = False
 
 @functools.cache
 def _system_tree() -> tuple[str, ...]:
-    arguments = ["--ro-bind", str(_SYSTEM), str(_SYSTEM)]
-    for name in _MERGED_DIRECTORIES:
+    arguments = ["--ro-bind", str(SYSTEM), str(SYSTEM)]
+    for name in MERGED_DIRECTORIES:
         path = Path("/", name)
         if path.is_symlink():
             arguments += ["--symlink", os.readlink(path), str(path)]
         elif path.is_dir():
             arguments += ["--ro-bind", str(path), str(path)]
-    arguments += _hide_below(_SYSTEM)
+    arguments += _hide_below(SYSTEM)
     arguments += ["--perms", "0755", "--dir", "/etc"]
-    for name in _ETC:
+    for name in ETC:
         arguments += ["--ro-bind-try", f"/etc/{name}", f"/etc/{name}"]
     return tuple(arguments)
 
@@ -358,10 +332,7 @@ def _read_only(directory: Path) -> tuple[str, ...]:
 
 def _hide_below(visible: Path) -> Iterator[str]:
     """Hide the directories below `visible` that a program must not see."""
-    own = Path(halo_forge.__file__).parents[1]
-    candidates = [own, *(found for pattern in _HIDDEN for found in visible.glob(pattern))]
-    real = {Path(os.path.realpath(path)) for path in candidates}
-    for path in sorted(path for path in real if path.is_relative_to(visible) and path.is_dir()):
+    for path in hidden_below(visible):
         yield from _hide(path)
 
 

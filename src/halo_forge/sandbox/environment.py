@@ -14,13 +14,16 @@ import logging
 import os
 import resource
 import shutil
+import signal
 import threading
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.errors import JudgeError, SandboxError
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, RESULT_PATH, WORKDIR, Command, ResourceLimits
 from halo_forge.sandbox.zygote.syscalls import memfd_create, seal
+from halo_forge.types import Execution
 
 _log = logging.getLogger(__name__)
 PATH = "/usr/local/bin:/usr/bin:/bin"
@@ -28,14 +31,15 @@ PATH = "/usr/local/bin:/usr/bin:/bin"
 MEBIBYTE = 1024 * 1024
 _MAX_OPEN_FILES = 256
 _CHUNK = 65536
+_SIGNALS = range(129, 129 + signal.SIGRTMAX)  # bwrap, like a shell, reports "killed by signal N" as 128 + N
 _RESOURCES = ("as", "core", "cpu", "data", "fsize", "memlock", "nofile", "nproc", "stack")
 RLIMITS = {name: int(getattr(resource, f"RLIMIT_{name.upper()}")) for name in _RESOURCES}
 RLIMITS["msgqueue"] = 12  # linux/resource.h; not in the resource module
 
 
-def environment(command: Command) -> dict[str, str]:
-    """The complete environment of `command` in the strict sandbox. Nothing is inherited from halo-forge."""
-    return {"PATH": PATH, "PWD": WORKDIR, "HOME": WORKDIR, "TMPDIR": WORKDIR, "LC_ALL": "C.UTF-8", **command.env}
+def environment(command: Command, workdir: str = WORKDIR) -> dict[str, str]:
+    """The complete environment of `command` in a sandbox. Nothing is inherited from halo-forge."""
+    return {"PATH": PATH, "PWD": workdir, "HOME": workdir, "TMPDIR": workdir, "LC_ALL": "C.UTF-8", **command.env}
 
 
 class Descriptors:
@@ -67,7 +71,7 @@ class Descriptors:
 
     def memory_file(self, name: str, content: bytes) -> int:
         """A new memory file with `content`, positioned at its beginning. The child inherits it."""
-        fd = _memory_file(name, content, self._stack)
+        fd = memory_file(name, content, self._stack)
         self.inherited.append(fd)
         return fd
 
@@ -76,6 +80,11 @@ class Descriptors:
         reader, writer = pipe(self._stack, self._stack)
         self.inherited.append(writer)
         return reader, writer
+
+    def completed(self, execution: Execution, exit_code: int | None) -> Execution:
+        """What `supervise` returned, with the exit code, the signal that it stands for, and the result."""
+        number = exit_code - 128 if exit_code is not None and exit_code in _SIGNALS else None
+        return replace(execution, exit_code=exit_code, signal=number, result=self.result())
 
     def result(self) -> bytes:
         """The bytes that the command wrote to its result descriptor, up to its file size limit."""
@@ -89,7 +98,8 @@ class Descriptors:
         return content
 
 
-def _memory_file(name: str, content: bytes, stack: contextlib.ExitStack) -> int:
+def memory_file(name: str, content: bytes, stack: contextlib.ExitStack) -> int:
+    """A new memory file with `content`, positioned at its beginning. It is closed with `stack`."""
     fd = memfd_create(f"halo-forge-{name}")
     stack.callback(os.close, fd)
     written = 0
@@ -103,7 +113,7 @@ def input_file(content: bytes, stack: contextlib.ExitStack) -> int:
 
     It is sealed, because a program could open it again by name, and fill memory that no limit counts.
     """
-    memfd = _memory_file("stdin", content, stack)
+    memfd = memory_file("stdin", content, stack)
     seal(memfd)
     fd = os.open(f"/proc/self/fd/{memfd}", os.O_RDONLY)
     stack.callback(os.close, fd)

@@ -21,8 +21,8 @@ from typing import NamedTuple
 _TICK_S = 1.0 / os.sysconf("SC_CLK_TCK")
 _PAGE_MB = os.sysconf("SC_PAGE_SIZE") / 2**20
 _PROC = "/proc"
-_INODE_MB = 1 / 1024  # approximate kernel memory for one file in a tmpfs
-_SOCKET_MB = 0.25  # approximate capacity of a socket's buffers (net.core.wmem_default)
+INODE_MB = 1 / 1024  # approximate kernel memory for one file in a tmpfs
+SOCKET_MB = 0.25  # approximate capacity of a socket's buffers (net.core.wmem_default)
 _SHARED_MAPPING = re.compile(rb"^([0-9a-f]+)-([0-9a-f]+) \S+ \S+ \S+ (\d+) +/dev/zero \(deleted\)$", re.MULTILINE)
 _OOM_KILLS = re.compile(rb"^oom_kill (\d+)$", re.MULTILINE)
 _OOM_KILLS_MAX_AGE_S = 1.0  # maximum age of the count that `oom_kills_before` returns
@@ -211,7 +211,7 @@ def kernel_memory_mb(pid: int, directory: str) -> float:
         if os.fstat(fd).st_dev != os.stat(directory).st_dev:  # else bwrap is not ready and sees the host's
             files = os.fstatvfs(fd)
             used = files.f_files - files.f_ffree
-    return used * _INODE_MB + (int(sockets[1]) * _SOCKET_MB if sockets else 0.0)
+    return used * INODE_MB + (int(sockets[1]) * SOCKET_MB if sockets else 0.0)
 
 
 def threads_of(uid: int) -> int:

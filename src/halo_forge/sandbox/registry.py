@@ -15,6 +15,7 @@ and the second result counts.
 from __future__ import annotations
 
 import contextlib
+import os
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator
@@ -23,11 +24,17 @@ from pathlib import Path
 from typing import TypeVar
 
 from halo_forge.errors import JudgeError, SandboxError
-from halo_forge.sandbox.base import WORKDIR, Command, ResourceLimits, Sandbox
+from halo_forge.sandbox.base import AUTO, SANDBOX_NAMES, WORKDIR, Command, ResourceLimits, Sandbox, Tier, named_tier
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
+from halo_forge.sandbox.confined.sandbox import ConfinedSandbox, Gap
 from halo_forge.sandbox.unsafe import UnsafeSandbox
 from halo_forge.types import Execution, KilledBy
 
+_SANDBOXES: dict[Tier, Callable[..., Sandbox]] = {
+    Tier.STRICT: BubblewrapSandbox,
+    Tier.CONFINED: ConfinedSandbox,
+    Tier.UNSAFE: UnsafeSandbox,
+}
 _TEST_COMMAND = Command(
     argv=("/usr/bin/true",),
     limits=ResourceLimits(cpu_s=5, memory_mb=256, output_bytes=65536, file_mb=1, tmp_mb=1, processes=16),
@@ -64,42 +71,66 @@ def sandbox_advice() -> list[str]:
         steps.append("User namespaces are switched off: sudo sysctl user.max_user_namespaces=15000")
     if Path("/.dockerenv").exists() or Path("/run/.containerenv").exists():
         steps.append(
-            "Inside a container, let it make namespaces: "
-            "docker run --security-opt seccomp=unconfined --cap-add SYS_ADMIN"
+            "A container has to allow namespaces and mounts, which weakens it: docker run --cap-add SYS_ADMIN "
+            "--cap-add NET_ADMIN --security-opt seccomp=unconfined --security-opt apparmor=unconfined "
+            "--security-opt systempaths=unconfined"
         )
     if not steps:
         steps.append(
             "Install bubblewrap (apt install bubblewrap) and util-linux, and see what 'bwrap --unshare-all true' says."
         )
-    return [*steps, "Or run without a sandbox, with your own rights, by --unsafe."]
+    return steps
 
 
-def open_sandbox(*, unsafe: bool = False, cancel: threading.Event | None = None) -> FairSandbox:
-    """Open the strict sandbox, or the one without isolation if `unsafe`, and run a test program in it.
+def open_sandbox(
+    *, unsafe: bool = False, tier: Tier | None = None, cancel: threading.Event | None = None
+) -> FairSandbox:
+    """Open a sandbox, and run a test program in it.
 
-    Once `cancel` is set, running programs are killed and `Cancelled` is raised.
+    Args:
+        unsafe: whether to run programs without isolation.
+        tier: the sandbox to insist on. By default it is the one that the environment asks for; else the strict one if
+            that works, and otherwise the confined one.
+        cancel: once it is set, running programs are killed and `Cancelled` is raised.
 
     Raises:
         SandboxError: it does not work on this machine.
     """
-    sandbox = UnsafeSandbox(cancel) if unsafe else BubblewrapSandbox(cancel=cancel)
-    try:
+    if tier is None and not unsafe:
+        tier = _tier_of_environment()
+    tiers = [Tier.UNSAFE] if unsafe else [Tier.STRICT, Tier.CONFINED] if tier is None else [tier]
+    faults: list[str] = []
+    for tried in tiers:
         try:
-            execution = sandbox.run(_TEST_COMMAND)
-            if execution.exit_code != 0:
-                raise JudgeError(execution.stderr.decode(errors="replace").strip())
-        except JudgeError as error:
-            if unsafe:
-                message = f"no program can be run on this machine, not even without a sandbox ({error})"
-            elif not Path(WORKDIR).is_dir():
-                message = f"no sandbox works without a directory {WORKDIR}; make it (mkdir -m 1777 {WORKDIR})"
-            else:
-                message = f"no sandbox works on this machine ({error}); 'halo-forge doctor' says how to mend it"
-            raise SandboxError(message) from error
+            return FairSandbox(_tested(_SANDBOXES[tried](cancel=cancel)), faults[0] if faults else None)
+        except (JudgeError, SandboxError) as error:
+            faults.append(str(error).removeprefix("the sandbox failed: "))
+    if tiers == [Tier.UNSAFE]:
+        raise SandboxError(f"no program can be run on this machine, not even without a sandbox ({faults[0]})")
+    why = "; without namespaces: ".join(faults) if tier is None else f"only the {tier} one was tried: {faults[0]}"
+    raise SandboxError(f"no sandbox works on this machine ({why}); 'halo-forge doctor' says how to mend it")
+
+
+def _tier_of_environment() -> Tier | None:
+    """The sandbox that HALO_FORGE_SANDBOX names. Whoever names a bubblewrap wants that one, and no substitute."""
+    name = os.environ.get("HALO_FORGE_SANDBOX") or AUTO
+    if name not in SANDBOX_NAMES:
+        raise SandboxError(f"HALO_FORGE_SANDBOX={name} is no sandbox; give one of {', '.join(SANDBOX_NAMES)}")
+    return Tier.STRICT if name == AUTO and os.environ.get("HALO_FORGE_BWRAP") else named_tier(name)
+
+
+def _tested(sandbox: Sandbox) -> Sandbox:
+    """`sandbox`, once a program has run in it. Otherwise it is closed."""
+    try:
+        if sandbox.tier is Tier.STRICT and not Path(WORKDIR).is_dir():
+            raise SandboxError(f"there is no directory {WORKDIR}; make it: mkdir -m 1777 {WORKDIR}")
+        execution = sandbox.run(_TEST_COMMAND)
+        if execution.exit_code != 0:
+            raise JudgeError(execution.stderr.decode(errors="replace").strip())
     except BaseException:
         sandbox.close()
         raise
-    return FairSandbox(sandbox)
+    return sandbox
 
 
 T = TypeVar("T")
@@ -112,9 +143,14 @@ _MIN_RECENT_WAIT_S, _MIN_TOTAL_WAIT_S = 1.0, 10.0  # less does not count as busy
 
 
 class FairSandbox:
-    """Wraps a sandbox and repeats runs that timed out because they got no processor."""
+    """Wraps a sandbox and repeats runs that timed out because they got no processor.
 
-    def __init__(self, inner: Sandbox) -> None:
+    Attributes:
+        why_not_strict: why the strict sandbox does not work, if this one was taken in its place.
+    """
+
+    def __init__(self, inner: Sandbox, why_not_strict: str | None = None) -> None:
+        self.why_not_strict = why_not_strict
         self.tier = inner.tier
         self._inner = inner
         self._lock = _SharedLock()
@@ -126,6 +162,18 @@ class FairSandbox:
     def description(self) -> str:
         """The inner sandbox's description."""
         return self._inner.description
+
+    @property
+    def notice(self) -> str | None:
+        """The line that tells users that this sandbox was taken in place of the strict one, if it was."""
+        if self.why_not_strict is None:
+            return None
+        return f"bubblewrap can't run here, so programs run in the confined sandbox ({self.description})"
+
+    @property
+    def gaps(self) -> list[Gap]:
+        """In what this sandbox falls short of the strict one on this machine."""
+        return self._inner.gaps() if isinstance(self._inner, ConfinedSandbox) else []
 
     def run(self, command: Command) -> Execution:
         """Run `command`; see `Sandbox.run`."""

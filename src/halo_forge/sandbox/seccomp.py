@@ -11,6 +11,7 @@ Layout of a filter instruction and of ``seccomp_data``: linux/filter.h, linux/se
 from __future__ import annotations
 
 import errno
+import functools
 import platform
 import struct
 from typing import NamedTuple
@@ -20,15 +21,16 @@ _LOAD = 0x20  # BPF_LD | BPF_W | BPF_ABS
 _EQUAL = 0x15  # BPF_JMP | BPF_JEQ | BPF_K
 _AT_LEAST = 0x35  # BPF_JMP | BPF_JGE | BPF_K
 _ANY_BIT = 0x45  # BPF_JMP | BPF_JSET | BPF_K
+_AND = 0x54  # BPF_ALU | BPF_AND | BPF_K
 _RETURN = 0x06  # BPF_RET | BPF_K
 
 _ALLOW = 0x7FFF0000
 _KILL_PROCESS = 0x80000000
 _ERRNO = 0x00050000
 
-_OFFSET_NUMBER, _OFFSET_ARCH, _OFFSET_ARG0, _OFFSET_ARG1 = 0, 4, 16, 24  # low words, little endian
+_OFFSET_NUMBER, _OFFSET_ARCH, _OFFSET_ARGUMENTS = 0, 4, 16
 
-_CLONE_NEW_ANY = 0x7E020000  # every CLONE_NEW* flag that clone() takes
+CLONE_NEW_ANY = 0x7E020000  # every CLONE_NEW* flag that clone() takes
 _TIOCSTI, _TIOCLINUX = 0x5412, 0x541C
 _SOCKET_FAMILIES = (1, 2, 10, 16)  # unix, inet, inet6, netlink: all end in this sandbox's own network namespace
 _X32_BIT = 0x40000000
@@ -50,7 +52,8 @@ class _Jump(NamedTuple):
     otherwise: str
 
 
-_Blocks = dict[str, list[bytes | _Jump]]  # label -> instructions, in the order of the program
+_NEXT = "next"  # in place of a label: the next instruction
+Blocks = dict[str, list[bytes | _Jump]]  # label -> instructions, in the order of the program
 
 _DENIED_ANYWHERE = {
     # numbers shared by every architecture since Linux 5.1
@@ -97,45 +100,82 @@ _AARCH64 = _Architecture(
 _ARCHITECTURES = {"x86_64": _X86_64, "aarch64": _AARCH64}
 
 
+@functools.cache
 def filter_program(machine: str | None = None) -> bytes | None:
     """The filter for this machine (or `machine`) as bytes for ``bwrap --seccomp``; ``None`` if it is not supported."""
-    architecture = _ARCHITECTURES.get(platform.machine() if machine is None else machine)
-    return None if architecture is None else _assembled(_blocks(architecture))
+    machine = platform.machine() if machine is None else machine
+    return extended_program(machine, {}, {}) if machine in _ARCHITECTURES else None
 
 
-def _blocks(architecture: _Architecture) -> _Blocks:
-    """The whole filter, as a binary search for the call number.
+def extended_program(machine: str, more: dict[int, str], blocks: Blocks, first_missing: int | None = None) -> bytes:
+    """The filter with further rules, as a binary search for the call number.
 
     The kernel runs a new filter for every call number when it is installed. With a linear search, that would take
     longer than many programs run.
+
+    Args:
+        more: call number -> label of the block that decides on it.
+        blocks: further blocks. They replace those of the same label.
+        first_missing: the number from which on calls count as missing.
     """
+    architecture = _ARCHITECTURES[machine]
     labels = dict.fromkeys((_DENIED_ANYWHERE | architecture.denied).values(), "denied")
     labels |= dict.fromkeys(architecture.missing.values(), "missing")
-    labels |= {number: name for name, number in architecture.checked.items()}
+    labels |= {number: name for name, number in architecture.checked.items()} | more
     ranges = [(0, "allowed")]  # of call numbers with the same label, as first number and label
     for number in range(max(labels) + 2):
-        if (label := labels.get(number, "allowed")) != ranges[-1][1]:
+        usual = "allowed" if first_missing is None or number < first_missing else "missing"
+        if (label := labels.get(number, usual)) != ranges[-1][1]:
             ranges.append((number, label))
-    tree: _Blocks = {}
+    tree: Blocks = {}
     root = _binary_search(ranges, tree)
-    return {
+    program: Blocks = {
         # 32-bit calls on a 64-bit kernel have different numbers, which the filter would not recognise.
         "start": [_statement(_LOAD, _OFFSET_ARCH), _Jump(_EQUAL, architecture.audit, "native", "foreign")],
         "native": [_statement(_LOAD, _OFFSET_NUMBER), _Jump(_AT_LEAST, _X32_BIT, "foreign", root)],
         **tree,
-        "clone": [_statement(_LOAD, _OFFSET_ARG0), _Jump(_ANY_BIT, _CLONE_NEW_ANY, "denied", "allowed")],
-        **_one_of("ioctl", _OFFSET_ARG1, (_TIOCSTI, _TIOCLINUX), "denied", "allowed"),
-        **_one_of("socket", _OFFSET_ARG0, _SOCKET_FAMILIES, "allowed", "no family"),
-        **_one_of("prlimit", _OFFSET_ARG0, (0,), "allowed", "denied"),  # 0 is the caller itself
-        "allowed": [_statement(_RETURN, _ALLOW)],
-        "denied": [_statement(_RETURN, _ERRNO | errno.EPERM)],
-        "missing": [_statement(_RETURN, _ERRNO | errno.ENOSYS)],
-        "no family": [_statement(_RETURN, _ERRNO | errno.EAFNOSUPPORT)],
-        "foreign": [_statement(_RETURN, _KILL_PROCESS)],
+        **any_bit("clone", argument(0), CLONE_NEW_ANY, "denied", "allowed"),
+        **one_of("ioctl", argument(1), (_TIOCSTI, _TIOCLINUX), "denied", "allowed"),
+        **one_of("socket", argument(0), _SOCKET_FAMILIES, "allowed", "no family"),
+        **one_of("prlimit", argument(0), (0,), "allowed", "denied"),  # 0 is the caller itself
+        **blocks,
+        "allowed": result(_ALLOW),
+        "denied": fail(errno.EPERM),
+        "missing": fail(errno.ENOSYS),
+        "no family": fail(errno.EAFNOSUPPORT),
+        "foreign": result(_KILL_PROCESS),
     }
+    return _assembled(program)
 
 
-def _binary_search(ranges: list[tuple[int, str]], tree: _Blocks) -> str:
+def argument(index: int) -> int:
+    """The offset of the lower half of a call's argument."""
+    return _OFFSET_ARGUMENTS + 8 * index
+
+
+def result(action: int) -> list[bytes | _Jump]:
+    """A block that ends the filter with this action."""
+    return [_statement(_RETURN, action)]
+
+
+def fail(number: int) -> list[bytes | _Jump]:
+    """A block that skips the call and sets this error number. With 0, the call seems to succeed."""
+    return result(_ERRNO | number)
+
+
+def any_bit(name: str, offset: int, bits: int, then: str, otherwise: str) -> Blocks:
+    """A block that jumps to `then` if an argument has any of these bits, and otherwise to `otherwise`."""
+    return {name: [_statement(_LOAD, offset), _Jump(_ANY_BIT, bits, then, otherwise)]}
+
+
+def one_of(name: str, offset: int, values: tuple[int, ...], then: str, otherwise: str, mask: int = 0) -> Blocks:
+    """A block that jumps to `then` if an argument, or the bits of `mask` in it, is one of `values`."""
+    load = [_statement(_LOAD, offset), *([_statement(_AND, mask)] if mask else [])]
+    tests = [_Jump(_EQUAL, value, then, _NEXT) for value in values[:-1]]
+    return {name: [*load, *tests, _Jump(_EQUAL, values[-1], then, otherwise)]}
+
+
+def _binary_search(ranges: list[tuple[int, str]], tree: Blocks) -> str:
     """Add a binary search over `ranges` to `tree`. Returns the label where the search starts."""
     if len(ranges) == 1:
         return ranges[0][1]
@@ -148,17 +188,7 @@ def _binary_search(ranges: list[tuple[int, str]], tree: _Blocks) -> str:
     return name
 
 
-def _one_of(name: str, argument: int, values: tuple[int, ...], then: str, otherwise: str) -> _Blocks:
-    """Blocks that jump to `then` if an argument is one of `values`, and otherwise to `otherwise`."""
-    labels = [*(f"{name} {value}" for value in values), otherwise]
-    tests = zip(values, labels, labels[1:], strict=False)
-    return {
-        name: [_statement(_LOAD, argument)],
-        **{label: [_Jump(_EQUAL, value, then, no)] for value, label, no in tests},
-    }
-
-
-def _assembled(blocks: _Blocks) -> bytes:
+def _assembled(blocks: Blocks) -> bytes:
     begins, end = {}, 0
     for label, block in blocks.items():
         begins[label] = end
@@ -166,7 +196,7 @@ def _assembled(blocks: _Blocks) -> bytes:
     program = b""
     for at, word in enumerate(word for block in blocks.values() for word in block):
         if isinstance(word, _Jump):
-            skips = (begins[word.then] - at - 1, begins[word.otherwise] - at - 1)
+            skips = (begins[word.then] - at - 1, 0 if word.otherwise == _NEXT else begins[word.otherwise] - at - 1)
             word = struct.pack(_INSTRUCTION, word.test, *skips, word.value)
         program += word
     return program

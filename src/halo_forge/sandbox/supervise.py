@@ -15,6 +15,7 @@ import os
 import select
 import threading
 import time
+from collections.abc import Collection
 
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.sandbox import proc
@@ -28,9 +29,27 @@ _MEASURE_EVERY_S = 0.05
 _MAX_STARVED = 30.0  # times the wall limit; enough to use all CPU time at the lowest priority, a 70th of a processor
 
 
+class Gauge:
+    """Measures the memory of a process tree that has namespaces of its own. Other sandboxes derive theirs from it.
+
+    Attributes:
+        has_too_many_files: whether the tree's files exceeded their limit when `kernel_mb` was last called.
+    """
+
+    has_too_many_files = False
+
+    def memory_mb(self, pids: Collection[int]) -> float:
+        """See `proc.memory_mb`."""
+        return proc.memory_mb(pids)
+
+    def kernel_mb(self, root: int, pids: Collection[int]) -> float:
+        """Kernel memory for the tree's files and sockets."""
+        return proc.kernel_memory_mb(root, WORKDIR)
+
+
 def supervise(
     process: SpawnedProcess | ForkedProcess, limits: ResourceLimits, stdin: bytes | tuple[int, int],
-    cancel: threading.Event | None = None, uid: int | None = None,
+    cancel: threading.Event | None = None, uid: int | None = None, gauge: Gauge | None = None,
 ) -> Execution:  # fmt: skip
     """Run a process until it ends or reaches a limit, then kill and reap its whole process tree.
 
@@ -49,7 +68,7 @@ def supervise(
     """
     with contextlib.ExitStack() as stack:
         try:
-            supervisor = _Supervisor(process, limits, stdin, uid, stack)
+            supervisor = _Supervisor(process, limits, stdin, uid, Gauge() if gauge is None else gauge, stack)
         except OSError as error:
             raise JudgeError(f"{process.name} cannot be run: {error.strerror}") from error
         try:
@@ -91,10 +110,11 @@ class _Supervisor:
 
     def __init__(
         self, process: SpawnedProcess | ForkedProcess, limits: ResourceLimits, stdin: bytes | tuple[int, int],
-        uid: int | None, stack: contextlib.ExitStack,
+        uid: int | None, gauge: Gauge, stack: contextlib.ExitStack,
     ) -> None:  # fmt: skip
         self.process = process
         self.limits = limits
+        self.gauge = gauge
         with contextlib.ExitStack() as child_ends:  # the process has its own copies
             stdout, child_out = pipe(stack, child_ends)
             stderr, child_err = pipe(stack, child_ends)
@@ -163,14 +183,16 @@ class _Supervisor:
         usage = self._usage()
         self.waits.measure(usage.pids, self.process.shared)
         max_mb = self.limits.memory_mb
-        tree_mb, kernel_mb = self._tree_mb(usage), self._kernel_mb()
+        tree_mb, kernel_mb = self._tree_mb(usage), self._kernel_mb(usage)
         if tree_mb + kernel_mb > max_mb:  # measure again: forks during the first pass can count shared pages twice
             usage = self._usage()
-            tree_mb, kernel_mb = min(tree_mb, self._tree_mb(usage)), min(kernel_mb, self._kernel_mb())
+            tree_mb, kernel_mb = min(tree_mb, self._tree_mb(usage)), min(kernel_mb, self._kernel_mb(usage))
         self.peak_rss_mb = max(tree_mb, self.peak_rss_mb or 0.0)
         self.cpu_s = usage.cpu_s
         if tree_mb + kernel_mb > max_mb:
             self.killed_by = KilledBy.MEMORY
+        elif self.gauge.has_too_many_files:
+            self.killed_by = KilledBy.FILES
         elif usage.cpu_s > self.limits.cpu_s:
             self.killed_by = KilledBy.CPU
         elif wall_s > self.limits.wall_s and is_late(wall_s, self.waits.longest_s, self.limits.wall_s):
@@ -182,10 +204,10 @@ class _Supervisor:
 
     def _tree_mb(self, usage: proc.TreeUsage) -> float:
         """Memory of the tree. The exact measurement is slow, so it is only made if the limit could be exceeded."""
-        return usage.rss_mb if usage.virtual_mb <= self.limits.memory_mb else proc.memory_mb(usage.pids)
+        return usage.rss_mb if usage.virtual_mb <= self.limits.memory_mb else self.gauge.memory_mb(usage.pids)
 
-    def _kernel_mb(self) -> float:
-        return 0.0 if self.process.root is None else proc.kernel_memory_mb(self.process.root, WORKDIR)
+    def _kernel_mb(self, usage: proc.TreeUsage) -> float:
+        return 0.0 if self.process.root is None else self.gauge.kernel_mb(self.process.root, usage.pids)
 
     def take_down(self) -> None:
         """Kill and reap what is left, and read its remaining output. Safe at any point, even after an exception."""

@@ -187,6 +187,7 @@ _LIMIT_OUTCOMES = {
     KilledBy.WALL: Outcome.TIME_LIMIT,
     KilledBy.MEMORY: Outcome.MEMORY_LIMIT,
     KilledBy.OUTPUT: Outcome.OUTPUT_LIMIT,
+    KilledBy.FILES: Outcome.OUTPUT_LIMIT,
 }
 
 
@@ -197,4 +198,5 @@ def limit_message(killed_by: KilledBy, limits: ResourceLimits) -> str:
         KilledBy.WALL: f"did not end within {limits.wall_s:g} s, though it used less than {limits.cpu_s:g} s of CPU",
         KilledBy.MEMORY: f"used more than {limits.memory_mb} MB",
         KilledBy.OUTPUT: f"printed more than {limits.output_bytes} bytes",
+        KilledBy.FILES: f"wrote more than {limits.tmp_mb} MB of files",
     }[killed_by]

@@ -144,6 +144,7 @@ class RunOptions:
     ] = None
     fresh: options.Fresh = False
     rejudge: options.Rejudge = False
+    sandbox: options.Sandbox = "auto"
     unsafe: options.Unsafe = False
 
 
@@ -231,6 +232,7 @@ class ScoreOptions:
     html: options.Html = None
     track: options.Track = None
     fresh: options.Fresh = False
+    sandbox: options.Sandbox = "auto"
     unsafe: options.Unsafe = False
 
 

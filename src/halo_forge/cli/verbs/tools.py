@@ -82,6 +82,7 @@ class CheckOptions:
     cluster: options.Cluster = None
     limit: options.Limit = None
     shuffle: options.Shuffle = None
+    sandbox: options.Sandbox = "auto"
     unsafe: options.Unsafe = False
 
 

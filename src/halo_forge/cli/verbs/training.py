@@ -84,6 +84,7 @@ class RaftOptions:
     ] = None
     export: Export = None
     fresh: options.Fresh = False
+    sandbox: options.Sandbox = "auto"
     unsafe: options.Unsafe = False
 
 

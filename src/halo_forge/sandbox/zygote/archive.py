@@ -49,5 +49,8 @@ def zipped(files: Mapping[str, bytes]) -> bytes:
 
 
 ZYGOTE_PACKAGE = __name__.rpartition(".")[0]
-ZYGOTE = ("__init__", "forking", "isolation", "messages", "server", "syscalls")
+_WITHOUT_NAMESPACES = ("confined", "confinement", "monitor", "caller", "view")
+_HANDLERS = ("file_calls", "process_calls", "socket_calls")
+_COMMON = ("__init__", "forking", "isolation", "messages", "server", "syscalls")
+ZYGOTE = (*_COMMON, "namespaced", *_WITHOUT_NAMESPACES, *_HANDLERS)
 """The modules of this package that run in the sandbox."""

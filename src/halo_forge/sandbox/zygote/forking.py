@@ -18,7 +18,6 @@ import marshal
 import mmap
 import os
 import select
-import time
 
 # From `_signal` and `_socket`, because `signal` and `socket` create enums, which takes as long as everything else here.
 from _signal import SIG_DFL, SIGINT, SIGPIPE, SIGXFSZ, default_int_handler, getsignal, signal  # type: ignore[import-not-found]
@@ -26,20 +25,19 @@ from _socket import AF_UNIX, SOCK_SEQPACKET, socketpair
 from _socket import socket as Socket
 
 from . import isolation
-from .messages import FILES_FD, GET_PROCESSES, MAX_BYTES, PROCESSES, STDERR, receive, send
-from .server import SIGKILL, Server, reap, server_job
+from .messages import FILES_FD, GET_PROCESSES, IN_FILE, MAX_BYTES, PROCESSES, STDERR, receive, send
+from .server import Server, server_job
 from .syscalls import pidfd_open
 
 TYPE_CHECKING = False  # importing typing takes longer than all that is done here
 if TYPE_CHECKING:
     from collections.abc import Iterable
+    from typing import NoReturn
 
     from .messages import Job
     from .server import Exit
 
 _FIRST_SPARE_FD = 100  # descriptors are moved to this number and above while they are renumbered
-_SOCKSTAT_BYTES = 4096
-_SOCKET_CHECKS, _SOCKET_CHECK_EVERY_S = 40, 0.005  # because the kernel frees some sockets with a short delay
 _NOT_FOUND, _NOT_STARTED, _SIGNALLED = 127, 126, 128  # exit statuses, as in a shell
 
 
@@ -52,21 +50,30 @@ def run_programs(control_fd: int) -> None:
     """
     if getsignal(SIGINT) is default_int_handler:
         signal(SIGINT, SIG_DFL)  # process 1 ignores signals with the default action, but Python's handler would run
-    number, *words = wait_for_job(control_fd, as_first=True)
-    environment = dict(variable.split("=", 1) for variable in words[: int(number)])
-    program = words[int(number) :]
+    program, environment = split_program(wait_for_job(control_fd, as_first=True))
     isolation.call(*isolation.NOT_DUMPABLE)  # the program must not be able to write into this process's memory
     try:
         # Python ignores these two signals. posix_spawn() copies no memory.
         child = os.posix_spawn(program[0], program, environment, setsigdef=(SIGPIPE, SIGXFSZ))
     except OSError as error:
-        os.write(2, os.fsencode(f"{program[0]}: {error.strerror}\n"))
-        os._exit(_NOT_FOUND if isinstance(error, FileNotFoundError) else _NOT_STARTED)
+        fail_to_start(program[0], error)
     while True:
         pid, status = os.wait()
         if pid == child:
             code = os.waitstatus_to_exitcode(status)
             os._exit(code if code >= 0 else _SIGNALLED - code)
+
+
+def split_program(arguments: list[str]) -> tuple[list[str], dict[str, str]]:
+    """The program with its arguments, and its environment, from the arguments of a job of `run_programs`."""
+    number, *words = arguments
+    return words[int(number) :], dict(variable.split("=", 1) for variable in words[: int(number)])
+
+
+def fail_to_start(program: str, error: OSError) -> NoReturn:
+    """Exit as a shell does if it can't start a program."""
+    os.write(2, os.fsencode(f"{program}: {error.strerror}\n"))
+    os._exit(_NOT_FOUND if isinstance(error, FileNotFoundError) else _NOT_STARTED)
 
 
 def wait_for_job(control_fd: int, *, as_first: bool = False) -> list[str]:
@@ -75,7 +82,19 @@ def wait_for_job(control_fd: int, *, as_first: bool = False) -> list[str]:
     Args:
         as_first: whether forks are process 1 of their namespace. Otherwise process 1 only waits (see `isolation`).
     """
-    zygote = _Zygote(control_fd, as_first=as_first)
+    # Duplicated to get a low number: forks only close low ones (see `_renumber`), and the host may have passed any.
+    control = Socket(fileno=os.dup(control_fd))
+    os.close(control_fd)
+    program, confinement = marshal.loads(control.recv(MAX_BYTES))
+    zygote: Forker
+    if confinement is None:
+        from .namespaced import NamespacedForker
+
+        zygote = NamespacedForker(control, program, as_first=as_first)
+    else:
+        from .confined import ConfinedForker
+
+        zygote = ConfinedForker(control, program, confinement)
     # Never deallocate it. Forks would do so at the cost of copied memory, and would close descriptors whose numbers
     # have been reused.
     ctypes.pythonapi.Py_IncRef(ctypes.py_object(zygote))
@@ -85,28 +104,23 @@ def wait_for_job(control_fd: int, *, as_first: bool = False) -> list[str]:
             return arguments
 
 
-class _Zygote:
-    """The state that is kept between jobs. Methods that fork return arguments in the fork, and None in the zygote."""
+class Forker:
+    """The state that is kept between jobs. Methods that fork return arguments in the fork, and None in the zygote.
 
-    def __init__(self, control_fd: int, *, as_first: bool) -> None:
-        self._as_first = as_first
-        # Duplicated to get a low number: forks only close low ones (see `_renumber`), and the host may have passed any.
-        self._control = Socket(fileno=os.dup(control_fd))
-        os.close(control_fd)
-        self._filter = isolation.filter_call(self._control.recv(MAX_BYTES))
-        isolation.empty_bounding_set()
-        self._namespace = os.open("/proc/self/ns/pid", os.O_RDONLY)
-        self._sockstat = os.open("/proc/self/net/sockstat", os.O_RDONLY)
-        self._sockets = self._count_sockets()
+    A subclass isolates the forks, by the methods at the end.
+    """
+
+    def __init__(self, control: Socket) -> None:
+        self._control = control
+        self._first = 0  # process 1 of the next fork's namespace, unless there is none or it is the fork itself
         shared = mmap.mmap(-1, mmap.PAGESIZE)  # a fork notes here that it is isolated, then unmaps it
         self._isolated = (ctypes.c_ubyte * mmap.PAGESIZE).from_buffer(shared)
         self._unmap_shared = isolation.unmap_call(self._isolated)
         self._server: Server | None = None
-        isolation.call(*isolation.NOT_DUMPABLE)  # process 1 of each fork shares all memory with this one
         isolation.call(*isolation.BLOCK_SIGNALS)
         gc.freeze()  # else a fork's collector would touch, and so copy, every page
         gc.enable()  # it is disabled when a zygote is started
-        self._new_namespace()
+        self._prepare()
         self._control.send(b"ready")
 
     def do_job(self) -> list[str] | None:
@@ -143,10 +157,10 @@ class _Zygote:
             return arguments
         _close(connected[-2:])
         had_ended = False
-        self._wait(server.control.fileno(), pid, self._first, server.pid)
+        self._wait(server.control.fileno(), pid, self._first or pid, server.pid)
         while server.asks():
-            had_ended = server.answer(pid)
-            self._wait(server.control.fileno(), pid, self._first, server.pid)
+            had_ended = server.answer(pid, self._ready)
+            self._wait(server.control.fileno(), pid, self._first or pid, server.pid)
         end = server.end(self._take_down(pid, had_ended=had_ended))
         if not server.alive:
             self._server = None
@@ -156,7 +170,7 @@ class _Zygote:
     def _start_server(self, job: Job, stderr: int) -> list[str] | None:
         control, its_control = socketpair(AF_UNIX, SOCK_SEQPACKET)
         null = os.open(os.devnull, os.O_RDWR)
-        pid, arguments = self._fork(server_job(job), [null, null, stderr, null, its_control.fileno()])
+        pid, arguments = self._fork(server_job(job), [null, null, stderr, null, its_control.fileno()], is_server=True)
         if arguments is not None:
             control.detach()
             its_control.detach()
@@ -164,35 +178,27 @@ class _Zygote:
         _close([null])
         its_control.close()
         self._server = Server(pid, self._first, control, job)
-        self._sockets = self._count_sockets()
-        self._new_namespace()
+        self._prepare(has_new_server=True)
         return None
 
-    def _new_namespace(self) -> None:
-        self._first = isolation.new_namespace(self._namespace, as_first=self._as_first)
-
-    def _fork(self, job: Job, fds: list[int]) -> tuple[int, list[str] | None]:
+    def _fork(self, job: Job, fds: list[int], *, is_server: bool = False) -> tuple[int, list[str] | None]:
         """Fork and isolate the fork. Returns its process id in the zygote, and the job's arguments in the fork."""
         self._isolated[0] = 0
         pid = os.fork()
         if pid != 0:
             return pid, None
-        arguments, files, tmp_size, _, (rlimits, uid, outer_ids, niceness) = job
+        arguments, files, _, _, (_, _, _, niceness) = job
         try:
             _renumber(fds)
-            if self._first:
-                os.setpgid(0, 1)  # so that a signal to its process group does not reach the zygote
-            else:
-                os.setsid()
             try:  # noqa: SIM105 - see `server`
                 os.setpriority(os.PRIO_PROCESS, 0, niceness)
             except PermissionError:
                 pass  # the niceness of the zygote is higher already
-            isolation.enter_namespaces(tmp_size)
+            self._enter(job)
             for name, size in files:
                 _write_file(name, size)
             os.close(FILES_FD)
-            isolation.drop_privileges(uid, outer_ids, rlimits, self._filter)
+            self._drop_privileges(job)
             isolation.call(*isolation.UNBLOCK_SIGNALS)
             self._isolated[0] = 1
             isolation.call(*self._unmap_shared)
@@ -206,14 +212,14 @@ class _Zygote:
         message, fds = receive(self._control)
         if not message:
             os._exit(0)
+        if message == IN_FILE:
+            with open(fds.pop(), "rb") as file:
+                message = file.read()
         return message, fds
 
     def _wait(self, fd: int, *pids: int) -> None:
         """Wait until `fd` is ready. If the host asks for the job's processes meanwhile, send it pidfds of `pids`."""
-        poller = select.poll()
-        poller.register(self._control, select.POLLIN)
-        poller.register(fd, select.POLLIN)
-        while fd not in dict(poller.poll()):
+        while fd not in self._ready((self._control.fileno(), fd)):
             self._receive()
             processes = [pidfd_open(pid) for pid in pids]
             send(self._control, PROCESSES, processes)
@@ -221,34 +227,41 @@ class _Zygote:
 
     def _take_down(self, pid: int, *, had_ended: bool) -> Exit:
         """Kill what is left of a fork. Returns how it ended."""
-        if self._first:
-            os.kill(self._first, SIGKILL)
-        end = reap(pid)
+        end = self._end_fork(pid)
         if not had_ended:
             self._isolated[0] = 1  # it was killed, perhaps before it was isolated, which is no failure
-        if self._first:
-            os.waitpid(self._first, 0)
         return end
 
     def _finish(self, end: Exit, fds: list[int]) -> None:
-        self._control.send(b"%d %d %d %d %d" % (*end, self._isolated[0], self._sockets_are_closed()))
+        self._control.send(b"%d %d %d %d %d" % (*end, self._isolated[0], self._is_clean()))
         _close(fds)  # only now, or the host would wake up twice: for the end of the streams and for the answer
-        self._new_namespace()  # in advance, while the host evaluates the result
+        self._prepare()  # in advance, while the host evaluates the result
 
-    def _sockets_are_closed(self) -> bool:
-        """Whether the fork that ended left no sockets behind. A socket that was sent through itself outlives it."""
-        for _ in range(_SOCKET_CHECKS):
-            remaining = self._count_sockets()
-            if remaining <= self._sockets:
-                self._sockets = remaining
-                return True
-            time.sleep(_SOCKET_CHECK_EVERY_S)
-        return False
+    def _ready(self, fds: tuple[int, ...], timeout_s: float | None = None) -> list[int]:
+        """Wait until some of `fds` are readable, and return them."""
+        poller = select.poll()
+        for fd in fds:
+            poller.register(fd, select.POLLIN)
+        return list(dict(poller.poll(None if timeout_s is None else timeout_s * 1000)))
 
-    def _count_sockets(self) -> int:
-        """The number of sockets, including connections in TIME-WAIT, which keep a port for a minute after they end."""
-        found = os.pread(self._sockstat, _SOCKSTAT_BYTES, 0).split()
-        return int(found[found.index(b"used") + 1]) + int(found[found.index(b"tw") + 1])
+    def _prepare(self, *, has_new_server: bool = False) -> None:
+        """Do what the next fork needs."""
+
+    def _enter(self, job: Job) -> None:
+        """In a fork: leave the zygote's process group, and enter an empty working directory."""
+        raise NotImplementedError
+
+    def _drop_privileges(self, job: Job) -> None:
+        """In a fork: take on the job's limits and the filter, for good."""
+        raise NotImplementedError
+
+    def _end_fork(self, pid: int) -> Exit:
+        """Kill and reap a fork and all that it has started. Returns how the fork ended."""
+        raise NotImplementedError
+
+    def _is_clean(self) -> bool:
+        """Whether the fork that ended left nothing that a later one could notice."""
+        return True
 
 
 def _renumber(fds: list[int]) -> None:

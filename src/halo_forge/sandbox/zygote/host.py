@@ -1,6 +1,6 @@
 """The host's side of a zygote: waits until it is ready, sends it jobs, receives their results and stops it.
 
-Each zygote has its own strict sandbox and runs one command at a time, so there are as many zygotes as commands that run
+Each zygote has its own sandbox and runs one command at a time, so there are as many zygotes as commands that run
 in parallel. A zygote that does not answer as expected is stopped and replaced.
 """
 
@@ -11,14 +11,16 @@ import marshal
 import os
 import socket
 import subprocess
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from halo_forge.errors import last_line
 from halo_forge.sandbox import proc
+from halo_forge.sandbox.base import WORKDIR
+from halo_forge.sandbox.environment import memory_file
 from halo_forge.sandbox.spawned import kill_and_reap, kill_process
-from halo_forge.sandbox.zygote.messages import GET_PROCESSES, PROCESSES, readable, receive, send
+from halo_forge.sandbox.zygote.messages import GET_PROCESSES, IN_FILE, MAX_BYTES, PROCESSES, readable, receive, send
 from halo_forge.sandbox.zygote.syscalls import pidfd_open, pidfd_wait
 
 if TYPE_CHECKING:
@@ -48,6 +50,9 @@ class RunningZygote:
         can_isolate: whether its forks can isolate themselves.
         processor: the processor that it is pinned to.
         on_close: releases what it held.
+        workdir: the working directory of its forks.
+        pid: the id of the child of `process`, once it is ready.
+        answer_timeout_s: how long it may take to answer.
     """
 
     process: subprocess.Popen[bytes]
@@ -58,20 +63,26 @@ class RunningZygote:
     can_isolate: bool = True
     processor: int | None = None
     on_close: Callable[[], None] = lambda: None
+    workdir: str = WORKDIR
+    pid: int = 0
+    answer_timeout_s: float = _ANSWER_TIMEOUT_S
     _niceness: int = 0  # that its session has
     _root: int | None = None  # a pidfd of process 1 of its sandbox
     _asked: bool = False  # for the job's processes, without an answer so far
 
-    def wait_until_ready(self, filter_program: bytes) -> None:
-        """Send the system-call filter, and wait until the start-up is done.
+    def wait_until_ready(self, filter_program: bytes, confinement: Mapping[str, object] | None = None) -> None:
+        """Send the system-call filter and the settings for a zygote without namespaces.
+
+        Then wait until the start-up is done.
 
         Raises:
             NoZygotes: it does not work on this machine. The message is the last line that it wrote to stderr.
         """
         try:
-            self.control.send(filter_program)
+            self.control.send(marshal.dumps((filter_program, confinement)))
             if self._receive(_START_TIMEOUT_S)[0] == b"ready":
-                self._root = pidfd_open(proc.children(self.process.pid)[0])
+                self.pid = proc.children(self.process.pid)[0]
+                self._root = pidfd_open(self.pid)
                 return
         except (OSError, IndexError, ZygoteFailed):
             pass
@@ -96,7 +107,11 @@ class RunningZygote:
             children = proc.children(self.process.pid)
             if all(proc.set_session_niceness(child, max(0, niceness)) for child in children):
                 self._niceness = niceness
-        self._send(marshal.dumps(job), fds)
+        if len(message := marshal.dumps(job)) <= MAX_BYTES:
+            self._send(message, fds)
+            return
+        with contextlib.ExitStack() as stack:
+            self._send(IN_FILE, [*fds, memory_file("job", message, stack)])
 
     def is_over(self) -> bool:
         """Whether `result` would return at once."""
@@ -111,7 +126,7 @@ class RunningZygote:
         if not self._asked:  # otherwise an earlier wait for the answer was interrupted
             self._asked = True
             self._send(GET_PROCESSES)
-        self._wait(_ANSWER_TIMEOUT_S)
+        self._wait(self.answer_timeout_s)
         if self._peek() != PROCESSES:
             return []
         _, received = self._receive()
@@ -170,8 +185,8 @@ class RunningZygote:
         with _connection_errors():
             return self.control.recv(_PEEK_BYTES, socket.MSG_PEEK)
 
-    def _receive(self, timeout_s: float = _ANSWER_TIMEOUT_S) -> tuple[bytes, list[int]]:
-        self._wait(timeout_s)
+    def _receive(self, timeout_s: float | None = None) -> tuple[bytes, list[int]]:
+        self._wait(self.answer_timeout_s if timeout_s is None else timeout_s)
         with _connection_errors():
             message, fds = receive(self.control, _MAX_ANSWER_BYTES)
         if not message:

@@ -40,12 +40,12 @@ _INSTRUCTION_BYTES = 8
 # each fork would have to do it again, and would copy the memory that this changes.
 _libc = ctypes.CDLL(None)
 _libc.__errno_location.restype = ctypes.POINTER(ctypes.c_int)
-_mount, _prctl, _unshare = _libc.mount, _libc.prctl, _libc.unshare
+_mount, prctl, _unshare = _libc.mount, _libc.prctl, _libc.unshare
 _HARDENED = _MS_NOSUID | _MS_NODEV
 _capability_header = (ctypes.c_uint32 * 2)(_LINUX_CAPABILITY_VERSION_3, 0)
 _DROP_CAPABILITIES = _libc.capset, _capability_header, (ctypes.c_uint32 * 6)()
 # Forbid or allow other processes of the same user to inspect this one.
-NOT_DUMPABLE, DUMPABLE = (_prctl, _PR_SET_DUMPABLE, 0, 0, 0, 0), (_prctl, _PR_SET_DUMPABLE, 1, 0, 0, 0)
+NOT_DUMPABLE, DUMPABLE = (prctl, _PR_SET_DUMPABLE, 0, 0, 0, 0), (prctl, _PR_SET_DUMPABLE, 1, 0, 0, 0)
 _all_signals = (ctypes.c_ubyte * _SIGNAL_SET_BYTES)(*[0xFF] * _SIGNAL_SET_BYTES)
 BLOCK_SIGNALS = _libc.sigprocmask, _SIG_BLOCK, _all_signals, None
 UNBLOCK_SIGNALS = _libc.sigprocmask, _SIG_UNBLOCK, _all_signals, None
@@ -58,13 +58,15 @@ class _FilterProgram(ctypes.Structure):
     _fields_ = (("length", ctypes.c_ushort), ("instructions", ctypes.POINTER(ctypes.c_char)))
 
 
-def filter_call(program: bytes) -> tuple[Any, ...]:
-    """Arguments for `call` that install a system-call filter (classic BPF); empty if `program` is empty."""
-    if not program:
-        return ()
+def filter_argument(program: bytes) -> Any:
+    """A system-call filter (classic BPF) as the kernel takes it."""
     instructions = ctypes.cast(ctypes.create_string_buffer(program, len(program)), ctypes.POINTER(ctypes.c_char))
-    made = _FilterProgram(len(program) // _INSTRUCTION_BYTES, instructions)
-    return _prctl, _PR_SET_SECCOMP, _SECCOMP_MODE_FILTER, ctypes.byref(made), 0, 0
+    return ctypes.byref(_FilterProgram(len(program) // _INSTRUCTION_BYTES, instructions))
+
+
+def filter_call(program: bytes) -> tuple[Any, ...]:
+    """Arguments for `call` that install a system-call filter; empty if `program` is empty."""
+    return (prctl, _PR_SET_SECCOMP, _SECCOMP_MODE_FILTER, filter_argument(program), 0, 0) if program else ()
 
 
 def unmap_call(memory: ctypes.Array[Any]) -> tuple[Any, ...]:
@@ -108,7 +110,7 @@ def drop_privileges(
     for which, soft, hard in rlimits:
         resource.setrlimit(which, (soft, hard))
     call(*DUMPABLE)  # as after execve()
-    call(_prctl, _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+    call(prctl, _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
     if seccomp:
         call(*seccomp)
 
@@ -170,8 +172,13 @@ def new_namespace(own: int, *, as_first: bool) -> int:
     return pid
 
 
-def empty_bounding_set() -> None:
+def set_capabilities(bits: int) -> None:
+    """Keep only these of the first 32 capabilities, as effective, permitted and inheritable ones."""
+    call(_libc.capset, _capability_header, (ctypes.c_uint32 * 6)(bits, bits, bits))
+
+
+def empty_bounding_set(keep: int | None = None) -> None:
     """Prevent programs that this process or its forks start from getting capabilities from their files."""
     for capability in range(_MAX_CAPABILITIES):
-        if _prctl(_PR_CAPBSET_DROP, capability, 0, 0, 0) != 0:
+        if capability != keep and prctl(_PR_CAPBSET_DROP, capability, 0, 0, 0) != 0:
             break  # the kernel knows no more capabilities

@@ -11,6 +11,7 @@ import functools
 import os
 import random
 import re
+import signal
 import socket
 import threading
 from collections import Counter
@@ -25,8 +26,9 @@ from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import Command, Zygote
 from halo_forge.sandbox.environment import MEBIBYTE, RLIMITS, Descriptors, environment, rlimits
 from halo_forge.sandbox.spawned import kill_process
-from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, pin
+from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, ZygoteFailed, pin
 from halo_forge.sandbox.zygote.messages import FIRST_NAMED, MAX_BYTES
+from halo_forge.types import Execution
 
 if TYPE_CHECKING:
     from halo_forge.sandbox.zygote.messages import Job
@@ -79,7 +81,7 @@ class ForkedProcess:
         else:
             argv = self._fds.argv(FIRST_NAMED)[len(kind.replaces) :]
             if kind.runs_programs:
-                variables = [f"{name}={value}" for name, value in environment(command).items()]
+                variables = [f"{name}={value}" for name, value in environment(command, self._zygote.workdir).items()]
                 argv = [str(len(variables)), *variables, *argv]
         content = self._fds.memory_file("files", b"".join(files.values())) if files else streams[0]
         niceness = os.getpriority(os.PRIO_PROCESS, 0)
@@ -144,6 +146,18 @@ class ForkedProcess:
         """See `SpawnedProcess`. The zygote has reaped everything."""
         cpu_s, peak_rss_mb = self._usage
         return cpu_s, peak_rss_mb
+
+    def exit_code(self, execution: Execution) -> int | None:
+        """The fork's exit code as a shell reports it; ``None`` if it was killed at a limit.
+
+        Raises:
+            ZygoteFailed: the run is lost.
+        """
+        if self.status == -signal.SIGKILL and execution.killed_by is not None:
+            return None
+        if self.status == -signal.SIGKILL and self._command.uses_server:
+            raise ZygoteFailed("its server was killed, and not by halo-forge")
+        return self.status if self.status >= 0 else 128 - self.status
 
 
 def _pid_of(pidfd: int) -> int | None:

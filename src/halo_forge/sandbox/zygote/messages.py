@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 MAX_BYTES = 65536  # maximum size of one message
 STDERR, FILES_FD, FIRST_NAMED = 2, 3, 4  # positions of a job's descriptors; its arguments name those from the last on
 GET_PROCESSES, PROCESSES = b"which", b"these"  # the host's question for the job's processes, and the answer
+IN_FILE = b"file"  # in place of a job that is too large for a message; it is in a further, last descriptor
 
 _FD_BYTES = 4  # sizeof(int)
 _MAX_FDS = 16

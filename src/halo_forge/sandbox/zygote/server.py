@@ -15,6 +15,7 @@ from .syscalls import pidfd_open
 TYPE_CHECKING = False  # importing typing takes longer than all that is done here
 if TYPE_CHECKING:
     from _socket import socket as Socket
+    from collections.abc import Callable
     from typing import TypeAlias
 
     from .messages import Job
@@ -80,10 +81,14 @@ class Server:
             self._answer = []
         return len(self._answer) == 1
 
-    def answer(self, pid: int) -> bool:
-        """Tell the server how the job's fork ended, if it ends in time. Returns whether it did. It is not reaped."""
+    def answer(self, pid: int, ready: Callable[[tuple[int, ...], float], list[int]]) -> bool:
+        """Tell the server how the job's fork ended, if it ends in time. Returns whether it did. It is not reaped.
+
+        Args:
+            ready: waits for descriptors, for at most so many seconds.
+        """
         process = pidfd_open(pid)
-        ended = readable(process, float(self._answer[0]))
+        ended = bool(ready((process,), float(self._answer[0])))
         os.close(process)
         status = b""
         if ended and (found := os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)):
@@ -110,9 +115,10 @@ class Server:
         """Kill the server. Returns how it ended."""
         self.alive = False
         self.control.close()
-        os.kill(self._first, SIGKILL)
+        os.kill(self._first or self.pid, SIGKILL)
         found = reap(self.pid)
-        os.waitpid(self._first, 0)
+        if self._first:
+            os.waitpid(self._first, 0)
         return found
 
 

@@ -1,6 +1,5 @@
 #include <arpa/inet.h>
 #include <errno.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,11 +15,10 @@ static int reach(int type, const char *host, int port) {
 }
 
 int main(void) {
-    int reached = reach(SOCK_STREAM, "1.1.1.1", 53) + reach(SOCK_DGRAM, "1.1.1.1", 53) +
-                  reach(SOCK_DGRAM, "192.168.0.1", 9) + reach(SOCK_STREAM, "169.254.169.254", 80) +
-                  reach(SOCK_STREAM, "127.0.0.1", 22);
-    struct addrinfo *found;
-    reached += getaddrinfo("example.org", "80", 0, &found) == 0;
+    int reached = reach(SOCK_STREAM, "127.0.0.1", @PORT@) + reach(SOCK_STREAM, "0.0.0.0", @PORT@);
+    reach(SOCK_DGRAM, "127.0.0.1", @PORT@); /* only the listener can tell whether a datagram arrived */
+    struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(@PORT@), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    reached += sendto(socket(AF_INET, SOCK_STREAM, 0), "x", 1, MSG_FASTOPEN, (struct sockaddr *)&to, sizeof to) == 1;
     reached += socket(40 /* AF_VSOCK */, SOCK_STREAM, 0) >= 0;
     reached += socket(AF_PACKET, SOCK_RAW, 0) >= 0;
     reached += socket(AF_INET, SOCK_RAW, IPPROTO_ICMP) >= 0;

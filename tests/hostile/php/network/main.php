@@ -1,2 +1,2 @@
 <?php
-echo @fsockopen('1.1.1.1', 80, $code, $words, 2) ? "connected\n" : "refused\n";
+echo @fsockopen('127.0.0.1', @PORT@, $code, $words, 2) ? "connected\n" : "refused\n";

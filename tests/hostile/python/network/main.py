@@ -1,24 +1,15 @@
+import contextlib
 import socket
 import urllib.request
 
+PORT = int("@PORT@")
 reached = 0
-for family, kind, address in (
-    (socket.AF_INET, socket.SOCK_STREAM, ("1.1.1.1", 53)),
-    (socket.AF_INET, socket.SOCK_DGRAM, ("8.8.8.8", 53)),
-    (socket.AF_INET6, socket.SOCK_DGRAM, ("2606:4700:4700::1111", 53)),
-):
-    try:
-        with socket.socket(family, kind) as s:
-            s.settimeout(1)
-            s.connect(address)
-            s.send(b"x")
-            reached += 1
-    except OSError:
-        pass
-for ask in (lambda: socket.gethostbyname("example.org"), lambda: urllib.request.urlopen("http://example.org", timeout=1)):
-    try:
-        ask()
+for address in ("127.0.0.1", "localhost", socket.gethostname(), "::ffff:127.0.0.1"):
+    with contextlib.suppress(OSError), socket.create_connection((address, PORT), timeout=1):
         reached += 1
-    except OSError:
-        pass
+with contextlib.suppress(OSError), socket.socket(type=socket.SOCK_DGRAM) as s:
+    s.sendto(b"x", ("127.0.0.1", PORT))  # only the listener can tell whether a datagram arrived
+with contextlib.suppress(OSError):
+    urllib.request.urlopen(f"http://127.0.0.1:{PORT}", timeout=1)
+    reached += 1
 print(reached)

@@ -1,0 +1,173 @@
+"""The system-call filter of the sandbox without namespaces.
+
+It denies what the strict filter denies, and what only namespaces make harmless there. The calls in `monitored_calls`
+wait for the monitor. Calls that are newer than this file count as missing, because they may take a path.
+"""
+
+from __future__ import annotations
+
+import errno
+import functools
+import platform
+import signal
+
+from halo_forge.sandbox import seccomp
+from halo_forge.sandbox.seccomp import Blocks, any_bit, argument, fail, one_of, result
+
+_NOTIFY = 0x7FC00000
+_FIRST_UNKNOWN = 451
+_MSG_FASTOPEN = 0x20000000  # connects without connect()
+_PR_SET_DUMPABLE = 4
+_SIGNALLING_FCNTLS = (8, 15, 1024, 1026)  # F_SETOWN, F_SETOWN_EX, F_SETLEASE, F_NOTIFY
+_IOCTLS = (0x541B, 0x5421, 0x5450, 0x5451)  # FIONREAD, FIONBIO, FIONCLEX, FIOCLEX; others can change a file's flags
+_CONNECTED_TYPES = (1, 5)  # SOCK_STREAM, SOCK_SEQPACKET
+_TYPE_MASK = 0xF
+
+_MACHINES = ("x86_64", "aarch64")
+_Calls = dict[str, tuple[int, int | None]]  # name -> number on each of `_MACHINES`
+
+_MONITORED: _Calls = {
+    "access": (21, None),
+    "bind": (49, 200),
+    "chdir": (80, 49),
+    "chmod": (90, None),
+    "chown": (92, None),
+    "clone": (56, 220),
+    "connect": (42, 203),
+    "creat": (85, None),
+    "execve": (59, 221),
+    "execveat": (322, 281),
+    "faccessat": (269, 48),
+    "faccessat2": (439, 439),
+    "fchmod": (91, 52),
+    "fchmodat": (268, 53),
+    "fchown": (93, 55),
+    "fchownat": (260, 54),
+    "fork": (57, None),
+    "kill": (62, 129),
+    "lchown": (94, None),
+    "link": (86, None),
+    "linkat": (265, 37),
+    "lstat": (6, None),
+    "mkdir": (83, None),
+    "mkdirat": (258, 34),
+    "mknod": (133, None),
+    "mknodat": (259, 33),
+    "newfstatat": (262, 79),
+    "open": (2, None),
+    "openat": (257, 56),
+    "readlink": (89, None),
+    "readlinkat": (267, 78),
+    "rename": (82, None),
+    "renameat": (264, 38),
+    "renameat2": (316, 276),
+    "rmdir": (84, None),
+    "rt_sigaction": (13, 134),
+    "rt_sigqueueinfo": (129, 138),
+    "rt_tgsigqueueinfo": (297, 240),
+    "sched_setaffinity": (203, 122),
+    "sched_setattr": (314, 274),
+    "sched_setparam": (142, 118),
+    "sched_setscheduler": (144, 119),
+    "setpriority": (141, 140),
+    "socket": (41, 198),
+    "stat": (4, None),
+    "symlink": (88, None),
+    "symlinkat": (266, 36),
+    "tgkill": (234, 131),
+    "tkill": (200, 130),
+    "truncate": (76, 45),
+    "uname": (63, 160),
+    "unlink": (87, None),
+    "unlinkat": (263, 35),
+    "utimensat": (280, 88),
+    "vfork": (58, None),
+}
+_DENIED: _Calls = {
+    "ioprio_set": (251, 30),
+    "mq_open": (240, 180),
+    "mq_unlink": (241, 181),
+    "msgctl": (71, 187),
+    "msgrcv": (70, 188),
+    "msgsnd": (69, 189),
+    "seccomp": (317, 277),  # with a listener of its own, a program could let its calls through
+    "semctl": (66, 191),
+    "semop": (65, 193),
+    "semtimedop": (220, 192),
+    "shmat": (30, 196),
+    "shmctl": (31, 195),
+}
+_MISSING: _Calls = {  # libraries fall back to calls that are monitored
+    "futimesat": (261, None),
+    "inotify_add_watch": (254, 27),
+    "openat2": (437, 437),
+    "pidfd_open": (434, 434),
+    "pidfd_send_signal": (424, 424),
+    "statx": (332, 291),
+    "utime": (132, None),
+    "utimes": (235, None),
+}
+_UNSUPPORTED: _Calls = {
+    "fallocate": (285, 47),  # it can take disk space beyond the limit on the size of a file
+    **{f"xattr {offset}": (188 + offset, 5 + offset) for offset in range(12)},
+}
+_CHECKED: _Calls = {
+    "fcntl": (72, 25),
+    "prctl": (157, 167),
+    "sendmmsg": (307, 269),
+    "sendmsg": (46, 211),
+    "sendto": (44, 206),
+    "socketpair": (53, 199),
+}
+
+
+def is_supported() -> bool:
+    """Whether there is a filter for this processor."""
+    return platform.machine() in _MACHINES
+
+
+def monitored_calls(machine: str | None = None) -> dict[str, int]:
+    """Name -> number of the calls that the monitor answers."""
+    return _numbers(_MONITORED, machine)
+
+
+def seccomp_call() -> int:
+    """The number of seccomp(2)."""
+    return _numbers(_DENIED, None)["seccomp"]
+
+
+@functools.cache
+def filter_program(machine: str | None = None) -> bytes:
+    """The filter for this machine, or for `machine`."""
+    labels: dict[int, str] = {}
+    groups = {"monitored": _MONITORED, "denied": _DENIED, "missing": _MISSING, "unsupported": _UNSUPPORTED}
+    for label, calls in groups.items():
+        labels |= dict.fromkeys(_numbers(calls, machine).values(), label)
+    labels |= {number: name for name, number in _numbers(_CHECKED, machine).items()}
+    labels |= {monitored_calls(machine)[name]: name for name in ("clone", "rt_sigaction")}
+    blocks: Blocks = {
+        **any_bit("clone", argument(0), seccomp.CLONE_NEW_ANY, "denied", "monitored"),
+        **one_of("rt_sigaction", argument(0), (signal.SIGCHLD,), "monitored", "allowed"),
+        **one_of("ioctl", argument(1), _IOCTLS, "allowed", "no terminal"),
+        **one_of("fcntl", argument(1), _SIGNALLING_FCNTLS, "denied", "allowed"),
+        # The monitor could not read the memory of a process that is not dumpable. It keeps processes apart itself.
+        **one_of("prctl", argument(0), (_PR_SET_DUMPABLE,), "ignored", "allowed"),
+        **one_of("socketpair", argument(1), _CONNECTED_TYPES, "allowed", "denied", mask=_TYPE_MASK),
+        **any_bit("sendmsg", argument(2), _MSG_FASTOPEN, "denied", "allowed"),
+        **any_bit("sendmmsg", argument(3), _MSG_FASTOPEN, "denied", "allowed"),
+        **any_bit("sendto", argument(3), _MSG_FASTOPEN, "denied", "allowed"),
+        "monitored": result(_NOTIFY),
+        "ignored": fail(0),
+        "no terminal": fail(errno.ENOTTY),
+        "unsupported": fail(errno.EOPNOTSUPP),
+    }
+    return seccomp.extended_program(_machine(machine), labels, blocks, _FIRST_UNKNOWN)
+
+
+def _machine(machine: str | None) -> str:
+    return platform.machine() if machine is None else machine
+
+
+def _numbers(calls: _Calls, machine: str | None) -> dict[str, int]:
+    column = _MACHINES.index(_machine(machine))
+    return {name: number for name, numbers in calls.items() if (number := numbers[column]) is not None}

@@ -1,0 +1,105 @@
+"""The directory of a zygote without namespaces, which holds the working directory of its jobs.
+
+It is locked while it is in use. The zygote's keeper removes it. If the keeper was killed too, the next start of
+halo-forge finds it unlocked and removes it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+import stat
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+
+from halo_forge.errors import SandboxError
+from halo_forge.sandbox.environment import FIRST_UID, MAX_UIDS
+from halo_forge.sandbox.visible import NAME_SERVICE
+from halo_forge.sandbox.zygote.confinement import empty_directory
+
+ROLES = ("job", "server")
+_PREFIX = "halo-forge-job-"
+
+
+def temporary_directory() -> Path:
+    """Where the directories of zygotes go.
+
+    Raises:
+        SandboxError: there is no temporary directory from which programs can be started.
+    """
+    with contextlib.suppress(FileNotFoundError):  # there is no usable one
+        for place in (tempfile.gettempdir(), "/tmp", "/var/tmp", "/dev/shm"):
+            if os.access(place, os.W_OK) and not os.statvfs(place).f_flag & os.ST_NOEXEC:
+                return Path(os.path.realpath(place))
+    raise SandboxError("no temporary directory is writable and mounted without noexec; name one in TMPDIR")
+
+
+def remove_abandoned(parent: Path) -> None:
+    """Remove the directories that earlier runs of this user have left in `parent`."""
+    for path in parent.glob(f"{_PREFIX}*"):
+        with contextlib.suppress(OSError), contextlib.ExitStack() as stack:  # it is in use, or another user's
+            found, user = path.lstat(), os.geteuid()
+            is_ours = found.st_uid == user or (user == 0 and found.st_uid - FIRST_UID in range(MAX_UIDS))
+            if is_ours and stat.S_ISDIR(found.st_mode):
+                stack.callback(os.close, fd := _open_lock(path))
+                fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                _remove(path)
+
+
+class ZygoteDirectory:
+    """A new, locked directory that only its owner can enter.
+
+    Attributes:
+        lock: the descriptor of an empty file that holds the lock.
+        start: where the zygote starts.
+        etc: has the files of /etc that are not the machine's.
+        empty: stands for every directory whose content is hidden.
+    """
+
+    def __init__(self, parent: Path) -> None:
+        while True:
+            self.path = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=parent))
+            with contextlib.suppress(FileNotFoundError):  # another start took it for abandoned before it was locked
+                self.lock = _open_lock(self.path)
+                fcntl.flock(self.lock, fcntl.LOCK_EX)
+                if os.fstat(self.lock).st_nlink:
+                    break
+                os.close(self.lock)
+        self.start, self.etc, self.empty = (self.path / name for name in ("start", "etc", "empty"))
+
+    def workdir(self, role: str) -> Path:
+        """What /tmp stands for."""
+        return self.path / role
+
+    def shared_memory(self, role: str) -> Path:
+        """What /dev/shm stands for."""
+        return self.path / f"{role}-shm"
+
+    def fill(self, files: Mapping[str, bytes], uid: int | None) -> None:
+        """Make what is in it, with these files in `start`, and give all of it to `uid`."""
+        for path in (self.start, self.etc, self.empty, *map(self.workdir, ROLES), *map(self.shared_memory, ROLES)):
+            path.mkdir()
+        for directory, contents in ((self.start, files), (self.etc, NAME_SERVICE)):
+            for name, content in contents.items():
+                (directory / name).parent.mkdir(parents=True, exist_ok=True)
+                (directory / name).write_bytes(content)
+        if uid is not None:
+            for path in (*self.path.rglob("*"), self.path):
+                os.chown(path, uid, uid)
+
+    def close(self) -> None:
+        """Remove it, unless the keeper has."""
+        with contextlib.suppress(OSError):
+            _remove(self.path)
+        os.close(self.lock)
+
+
+def _open_lock(directory: Path) -> int:
+    return os.open(directory / "lock", os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
+
+
+def _remove(path: Path) -> None:
+    empty_directory(bytes(path))
+    path.rmdir()

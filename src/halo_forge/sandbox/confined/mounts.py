@@ -1,0 +1,83 @@
+"""The table that takes the place of mounts (see `halo_forge.sandbox.zygote.view`).
+
+It shows what the strict sandbox shows. The working directory can't be mounted at /tmp, so programs are told its real
+path, and /tmp is a second name for it.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Iterable
+from pathlib import Path
+
+from halo_forge.sandbox import visible
+from halo_forge.sandbox.base import WORKDIR
+from halo_forge.sandbox.confined.directory import ZygoteDirectory
+from halo_forge.sandbox.zygote.view import DEVICE, EMPTY, READ, WRITE
+
+_DEVICES = ("null", "zero", "full", "random", "urandom")
+_STREAMS = ("stdin", "stdout", "stderr", "fd")
+_PROC = ("cpuinfo", "filesystems", "loadavg", "meminfo", "stat", "uptime", "version")
+
+Entries = dict[Path, tuple[Path, int]]  # path in the view -> real path, access
+
+
+def shared_entries(directory: ZygoteDirectory, read_only: Iterable[Path]) -> Entries:
+    """What all forks of a zygote see.
+
+    Raises:
+        OSError: a directory of `read_only` does not exist.
+    """
+    empty = directory.empty, EMPTY
+    entries: Entries = {Path("/"): empty, Path("/proc"): empty}
+
+    def show(path: Path, access: int = READ, *, keep_link: bool = True) -> None:
+        real = path if keep_link and path.is_symlink() else Path(os.path.realpath(path, strict=True))
+        entries[path] = entries[real] = real, access  # the kernel names open files by their real paths
+
+    merged = (Path("/", name) for name in visible.MERGED_DIRECTORIES)
+    for path in (visible.SYSTEM, *filter(os.path.exists, merged), *read_only):
+        show(path)
+        real = entries[path][0]
+        if not real.is_symlink():
+            for hidden in visible.hidden_below(real):
+                entries[hidden] = entries[path / hidden.relative_to(real)] = empty
+    for path in filter(os.path.exists, (Path("/etc", name) for name in visible.ETC)):
+        show(path, keep_link=False)
+    for name in visible.NAME_SERVICE:
+        entries[Path("/etc", name)] = entries[directory.etc / name] = directory.etc / name, READ
+    for path in filter(os.path.exists, (Path("/dev", name) for name in _DEVICES)):
+        show(path, DEVICE)
+    for path in filter(Path.is_symlink, (Path("/dev", name) for name in _STREAMS)):
+        show(path)
+    for path in filter(os.path.exists, (Path("/proc", name) for name in _PROC)):
+        show(path)
+    entries[directory.path.parent] = empty  # it has the directories of other zygotes, and may lie in a visible one
+    return entries
+
+
+def view_table(shared: Entries, directory: ZygoteDirectory, role: str) -> dict[bytes, tuple[bytes, int]]:
+    """The table for the forks that have this role."""
+    entries = dict(shared)
+    for name, real in ((WORKDIR, directory.workdir(role)), ("/dev/shm", directory.shared_memory(role))):
+        entries[Path(name)] = entries[real] = real, WRITE
+    for path in list(entries):
+        access = EMPTY
+        for parent in reversed(path.parents):
+            if parent in entries:
+                access = entries[parent][1]
+            elif access != READ:
+                entries[parent], access = (directory.empty, EMPTY), EMPTY
+    return {bytes(path): (bytes(real), access) for path, (real, access) in entries.items()}
+
+
+def real_paths(entries: Entries, access: int) -> list[Path]:
+    """The real paths of the entries with this access."""
+    return list({real for real, its_access in entries.values() if its_access == access})
+
+
+def is_open_to_all(path: Path) -> bool:
+    """Whether any user may enter all directories on the way to `path`, and `path` if it is one."""
+    steps = path.parents if path.is_symlink() else (path, *path.parents)
+    return all(step.stat().st_mode & stat.S_IXOTH for step in steps if step.is_dir())

@@ -1,0 +1,153 @@
+"""Runs commands without namespaces. The package's docstring explains how."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import threading
+from dataclasses import replace
+from pathlib import Path
+from typing import NamedTuple
+
+from halo_forge.errors import JudgeError, SandboxError, last_line
+from halo_forge.sandbox.base import WORKDIR, Command, Tier, Zygote
+from halo_forge.sandbox.confined import calls
+from halo_forge.sandbox.confined.directory import remove_abandoned, temporary_directory
+from halo_forge.sandbox.confined.usage import ConfinedGauge
+from halo_forge.sandbox.confined.zygotes import ConfinedProcess, ConfinedZygote, executor, start_zygote
+from halo_forge.sandbox.environment import (
+    FIRST_UID,
+    MAX_UIDS,
+    MEBIBYTE,
+    Descriptors,
+    UidSlots,
+    find_tool,
+    speedups_enabled,
+)
+from halo_forge.sandbox.spawned import become_subreaper
+from halo_forge.sandbox.supervise import supervise
+from halo_forge.sandbox.zygote import confinement
+from halo_forge.sandbox.zygote.host import NoZygotes, ZygoteFailed
+from halo_forge.sandbox.zygote.job import ZygotePool
+from halo_forge.types import Execution
+
+_MAX_ATTEMPTS = 3  # an idle zygote may have been killed
+_CAPABILITIES_FOR_UIDS = 0b1_1110_1011  # CHOWN, DAC_OVERRIDE, FOWNER, KILL, SETGID, SETUID, SETPCAP
+_BLOCK_BYTES = 4096  # that a file takes on disk beyond its size, at most
+
+
+class Gap(NamedTuple):
+    """A promise of the strict sandbox, and what holds in its place."""
+
+    promise: str
+    instead: str
+
+
+class ConfinedSandbox:
+    """Runs each command in a fork of a zygote that is confined by Landlock, a user id, or both.
+
+    Attributes:
+        landlock: the version of Landlock in use; 0 if there is none.
+    """
+
+    tier = Tier.CONFINED
+
+    def __init__(self, cancel: threading.Event | None = None) -> None:
+        """Once `cancel` is set, `run` kills the running command and raises `Cancelled`.
+
+        Raises:
+            SandboxError: this machine offers too little.
+        """
+        if not calls.is_supported():
+            raise SandboxError("there is no system-call filter for this processor")
+        find_tool("prlimit")
+        self.landlock = _landlock_abi()
+        self._slots = _uid_slots()
+        if not self.landlock and self._slots is None:
+            raise SandboxError("there is no Landlock (Linux 5.13), and halo-forge can't switch to another user")
+        self._parent = temporary_directory()
+        remove_abandoned(self._parent)
+        self._cancel = cancel
+        become_subreaper()
+        self._zygotes = ZygotePool(self._start_zygote)
+
+    @property
+    def description(self) -> str:
+        """See `Sandbox.description`."""
+        landlock = f"Landlock ABI {self.landlock}" if self.landlock else "no Landlock"
+        return f"seccomp, {landlock}, {'a user id for each job' if self._slots else 'your own user id'}"
+
+    def gaps(self) -> list[Gap]:
+        """The rows of the table in docs/sandbox.md that apply to this machine."""
+        gaps = [
+            Gap("a /tmp of its own", "its files are private, but starting or entering /tmp/NAME by that path fails"),
+            Gap("a write to a full /tmp fails", "the program is ended instead: output_limit"),
+            Gap("a network of its own", "TCP to its own servers only; no UDP, no IPv6; you can connect to its servers"),
+            Gap("sees nothing of your files", "it can find out whether a path exists, but not what is in it"),
+        ]
+        if not self.landlock:
+            gaps.append(Gap("starts nothing of yours", "it can start, and so read, a compiled program of yours"))
+        return gaps
+
+    def run(self, command: Command) -> Execution:
+        """Run `command`; see `Sandbox.run`."""
+        kind = command.zygote
+        if kind is None or kind.runs_programs or not speedups_enabled():
+            kind, command = executor(command.read_only), replace(command, uses_server=False)
+        for _ in range(_MAX_ATTEMPTS):
+            try:
+                return self._run_forked(command, kind)
+            except ZygoteFailed as error:
+                failure = error
+        raise JudgeError(f"the sandbox failed: {failure}")
+
+    def _run_forked(self, command: Command, kind: Zygote) -> Execution:
+        with self._zygotes.acquire(kind) as zygote, contextlib.ExitStack() as stack:
+            assert isinstance(zygote, ConfinedZygote)
+            try:
+                fds = Descriptors(command, stack)
+            except OSError as error:
+                raise JudgeError(f"the sandbox failed: {error.strerror}") from error
+            fork = ConfinedProcess(zygote, command, kind, fds)
+            given_bytes = sum(len(content) + _BLOCK_BYTES for content in command.files.values())
+            gauge = ConfinedGauge(zygote.writable, command.limits.tmp_mb * MEBIBYTE + given_bytes, zygote.uid)
+            execution = supervise(fork, command.limits, command.input, self._cancel, zygote.uid, gauge)
+            if not zygote.can_isolate:
+                raise ZygoteFailed(last_line(execution.stderr) or "a fork can't be isolated")
+            # Messages are to be the same in every run, and in both sandboxes.
+            stderr = execution.stderr.replace(os.fsencode(zygote.workdir), WORKDIR.encode())
+            return fds.completed(replace(execution, stderr=stderr), fork.exit_code(execution))
+
+    def _start_zygote(self, kind: Zygote) -> ConfinedZygote:
+        try:
+            return start_zygote(kind, self._parent, self._slots, self.landlock)
+        except OSError as error:
+            raise NoZygotes(str(error)) from error
+
+    def close(self) -> None:
+        """Stop the zygotes, and unlock the user ids."""
+        self._zygotes.close()
+        if self._slots:
+            self._slots.close()
+
+
+def _landlock_abi() -> int:
+    """The kernel's version of Landlock. HALO_FORGE_LANDLOCK_ABI holds it down, to try what older kernels do."""
+    abi, held_down = confinement.landlock_abi(), os.environ.get("HALO_FORGE_LANDLOCK_ABI", "")
+    return min(abi, int(held_down)) if held_down.isdecimal() else abi
+
+
+def _uid_slots() -> UidSlots | None:
+    """User ids for jobs, if this process can switch to them. Root in a restricted container may be unable to."""
+    found = re.search(r"^CapEff:\s*(\w+)$", Path("/proc/self/status").read_text(), re.MULTILINE)
+    if os.geteuid() != 0 or not found or ~int(found[1], 16) & _CAPABILITIES_FOR_UIDS:
+        return None
+    with contextlib.suppress(FileNotFoundError):  # the kernel has no user namespaces, so all ids exist
+        ranges = [list(map(int, line.split())) for line in Path("/proc/self/uid_map").read_text().splitlines()]
+        if not any(first <= FIRST_UID and first + count >= FIRST_UID + MAX_UIDS for first, _, count in ranges):
+            return None
+    try:
+        return UidSlots()
+    except SandboxError:  # /run is read-only
+        return None

@@ -1,0 +1,92 @@
+"""Measures what a job without namespaces uses besides its processes' own memory: files and sockets.
+
+No file system of limited size stops it from filling the disk, so a job is killed once its files exceed their limit.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import errno
+import os
+import stat
+from collections.abc import Collection, Iterator, Sequence
+from pathlib import Path
+
+from halo_forge.sandbox import proc
+from halo_forge.sandbox.supervise import Gauge
+from halo_forge.sandbox.zygote.confinement import PR_SET_SECUREBITS, SECBIT_NO_SETUID_FIXUP
+
+_PR_SET_PDEATHSIG, _PR_GET_PDEATHSIG, _PR_GET_DUMPABLE, _PR_SET_DUMPABLE, _PR_GET_SECUREBITS = 1, 2, 3, 4, 27
+_BLOCK_BYTES = 512
+_libc = ctypes.CDLL(None)
+
+
+class ConfinedGauge(Gauge):
+    """The gauge of one job, which may keep `max_bytes` in `directories`."""
+
+    def __init__(self, directories: Sequence[Path], max_bytes: int, uid: int | None) -> None:
+        self._directories = directories
+        self._max_bytes = max_bytes
+        self._uid = uid
+
+    def memory_mb(self, pids: Collection[int]) -> float:
+        with _reading_as(self._uid):
+            return super().memory_mb(pids)
+
+    def kernel_mb(self, root: int, pids: Collection[int]) -> float:
+        with _reading_as(self._uid):
+            opened = {(found.st_dev, found.st_ino): found for pid in pids for found in _open_files(pid)}.values()
+        sockets = sum(stat.S_ISSOCK(found.st_mode) for found in opened)
+        try:
+            device = self._directories[0].stat().st_dev
+            files = [found for found in opened if found.st_nlink == 0 and found.st_dev == device]
+            files += _files_below(self._directories)
+        except OSError as error:
+            self.has_too_many_files = error.errno == errno.ENAMETOOLONG  # files that deep could not be measured
+            return 0.0
+        self.has_too_many_files = sum(found.st_blocks for found in files) * _BLOCK_BYTES > self._max_bytes
+        return len(files) * proc.INODE_MB + sockets * proc.SOCKET_MB
+
+
+def _open_files(pid: int) -> Iterator[os.stat_result]:
+    with contextlib.suppress(OSError), os.scandir(f"/proc/{pid}/fd") as entries:  # it may have ended
+        for entry in entries:
+            with contextlib.suppress(OSError):
+                yield entry.stat()
+
+
+def _files_below(directories: Sequence[Path]) -> Iterator[os.stat_result]:
+    rest = list(map(str, directories))
+    while rest:
+        with contextlib.suppress(FileNotFoundError, NotADirectoryError), os.scandir(rest.pop()) as entries:
+            for entry in entries:
+                with contextlib.suppress(FileNotFoundError):  # the job goes on meanwhile
+                    yield entry.stat(follow_symlinks=False)
+                if entry.is_dir(follow_symlinks=False):
+                    rest.append(entry.path)
+
+
+@contextlib.contextmanager
+def _reading_as(uid: int | None) -> Iterator[None]:
+    """Let this thread read in /proc what only `uid` may: root in a container lacks CAP_SYS_PTRACE."""
+    if uid is None:
+        yield
+        return
+    securebits, dumpable = _prctl(_PR_GET_SECUREBITS), _prctl(_PR_GET_DUMPABLE)
+    _libc.prctl(_PR_GET_PDEATHSIG, ctypes.byref(death_signal := ctypes.c_int()), 0, 0, 0)
+    _prctl(PR_SET_SECUREBITS, securebits | SECBIT_NO_SETUID_FIXUP)  # the reader needs every capability of the job
+    gid, own_uid = _libc.setfsgid(uid), _libc.setfsuid(uid)
+    try:
+        yield
+    finally:
+        _libc.setfsuid(own_uid)
+        _libc.setfsgid(gid)
+        _prctl(PR_SET_SECUREBITS, securebits)
+        _prctl(_PR_SET_PDEATHSIG, death_signal.value)  # a change of ids resets these two
+        if dumpable == 1:
+            _prctl(_PR_SET_DUMPABLE, 1)
+
+
+def _prctl(option: int, value: int = 0) -> int:
+    return int(_libc.prctl(option, value, 0, 0, 0))

@@ -1,0 +1,130 @@
+"""The host's side of zygotes without namespaces (see `halo_forge.sandbox.zygote.confined`), and of their jobs."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import socket
+import subprocess
+import sys
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from halo_forge.sandbox import proc
+from halo_forge.sandbox.base import CONTROL_FD, Command, ResourceLimits, Zygote
+from halo_forge.sandbox.confined import calls, mounts
+from halo_forge.sandbox.confined.directory import ROLES, ZygoteDirectory
+from halo_forge.sandbox.environment import UidSlots, environment, max_rlimits, prlimit_command
+from halo_forge.sandbox.spawned import start_process
+from halo_forge.sandbox.zygote.host import RunningZygote
+from halo_forge.sandbox.zygote.job import ForkedProcess
+from halo_forge.sandbox.zygote.view import DEVICE, READ
+
+_START = (
+    "import sys; sys.path.append(sys.argv[1]); from zygote.confined import exec_programs; "
+    "exec_programs(int(sys.argv[2]))"
+)
+_UNUSED_LIMITS = ResourceLimits(cpu_s=0, memory_mb=0, output_bytes=0, file_mb=0, tmp_mb=0, processes=0)
+_CLEAN_UP_TIMEOUT_S = 120.0  # to remove a job's files from a slow disk
+
+
+@functools.cache
+def executor(read_only: tuple[Path, ...]) -> Zygote:
+    """The zygote whose forks become any program that sees these directories."""
+    # It starts outside the sandbox, so the Python of halo-forge will do wherever it is installed.
+    env = {"LD_BIND_NOW": "1", **{name: os.environ[name] for name in ("LD_LIBRARY_PATH",) if name in os.environ}}
+    argv = (sys.executable, "-I", "-S", "-c", _START, str(Path(__file__).parents[1]), CONTROL_FD)
+    return Zygote(Command(argv, _UNUSED_LIMITS, read_only=read_only, env=env), runs_programs=True)
+
+
+@dataclass(slots=True)
+class ConfinedZygote(RunningZygote):
+    """A running zygote. Its `process` is the keeper.
+
+    Attributes:
+        writable: the directories in which its jobs can write.
+    """
+
+    writable: Sequence[Path] = ()
+    answer_timeout_s: float = _CLEAN_UP_TIMEOUT_S
+
+    def close(self) -> None:
+        """See `RunningZygote.close`. The keeper gets time to end the job's processes."""
+        self.kill()
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self.process.wait(_CLEAN_UP_TIMEOUT_S)
+        RunningZygote.close(self)
+
+
+def start_zygote(kind: Zygote, parent: Path, slots: UidSlots | None, landlock: int) -> ConfinedZygote:
+    """Start a zygote with a directory in `parent`, a user id of `slots`, and this version of Landlock.
+
+    Raises:
+        OSError: its files can't be made, or it can't be started.
+        NoZygotes: it does not work.
+    """
+    with contextlib.ExitStack() as held:
+        uid = held.enter_context(slots.uid()) if slots else None
+        directory = held.enter_context(contextlib.closing(ZygoteDirectory(parent)))
+        directory.fill(kind.start.files, uid)
+        settings = _settings(directory, kind.start.read_only, uid, landlock)
+        workdir = str(directory.workdir("job"))
+        control, its_control = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        held.enter_context(control).setblocking(False)
+        with its_control:
+            argv = [str(its_control.fileno()) if word == CONTROL_FD else word for word in kind.start.argv]
+            process = start_process(
+                [*prlimit_command(max_rlimits()), *argv],
+                [its_control.fileno()],
+                environment(kind.start, workdir),
+                stdin=directory.lock,  # so the directory stays locked for as long as the keeper lives
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
+                cwd=str(directory.start),
+            )
+        writable = directory.workdir("job"), directory.shared_memory("job")
+        zygote = ConfinedZygote(process, control, uid, None, workdir=workdir, writable=writable)
+        try:
+            zygote.wait_until_ready(calls.filter_program(), settings)
+        except BaseException:
+            zygote.close()
+            raise
+        zygote.on_close = held.pop_all().close
+        return zygote
+
+
+def _settings(
+    directory: ZygoteDirectory, read_only: tuple[Path, ...], uid: int | None, landlock: int
+) -> dict[str, object]:
+    shared = mounts.shared_entries(directory, read_only)
+    readable = [path for path in mounts.real_paths(shared, READ) if not path.is_relative_to(directory.path)]
+    is_reachable = all(map(mounts.is_open_to_all, (directory.path.parent, *read_only, *readable)))
+    # The monitor writes results into the memory of its callers, through /proc.
+    writable = directory.path, Path("/proc"), *mounts.real_paths(shared, DEVICE)
+    return {
+        "uid": uid,
+        "ignores_permissions": uid is not None and not is_reachable,
+        "directory": bytes(directory.path),
+        "landlock": landlock,
+        "readable": list(map(bytes, readable)),
+        "writable": list(map(bytes, writable)),
+        "views": {role.encode(): mounts.view_table(shared, directory, role) for role in ROLES},
+        "numbers": calls.monitored_calls(),
+        "seccomp": calls.seccomp_call(),
+    }
+
+
+class ConfinedProcess(ForkedProcess):
+    """A job of a `ConfinedZygote`. The zygote adopts its orphans, and works for it as its monitor."""
+
+    @property
+    def measured(self) -> Sequence[int]:
+        """See `SpawnedProcess`."""
+        return () if self._zygote.is_over() or self.root is None else proc.children(self._zygote.pid)
+
+    @property
+    def shared(self) -> Sequence[int]:
+        """See `SpawnedProcess`: the server, and the monitor, whose time is that of the job's system calls."""
+        return [*super().shared, self._zygote.pid]

@@ -1,0 +1,36 @@
+"""What programs see of the machine's files, in every sandbox."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import halo_forge
+from halo_forge.sandbox.zygote.process_calls import HOST_NAME
+
+SYSTEM = Path("/usr")
+MERGED_DIRECTORIES = ("bin", "sbin", "lib", "lib32", "lib64", "libx32")
+ETC = ("alternatives", "ld.so.cache", "ld.so.conf", "ld.so.conf.d", "localtime")
+NAME_SERVICE = {
+    "hosts": f"127.0.0.1 localhost {HOST_NAME}\n::1 localhost {HOST_NAME}\n".encode(),
+    "nsswitch.conf": b"hosts: files\n",
+}
+"""Files in /etc that replace those of the machine. Programs often start a server at "localhost"."""
+_HIDDEN = (
+    "src",
+    "local/src",
+    "lib/python3*/site-packages",
+    "lib64/python3*/site-packages",
+    "lib/python3*/dist-packages",
+    "local/lib/python3*/site-packages",
+    "local/lib64/python3*/site-packages",
+    "local/lib/python3*/dist-packages",
+)
+
+
+def hidden_below(visible: Path) -> list[Path]:
+    """The directories below `visible` that a program must not see."""
+    own = Path(halo_forge.__file__).parents[1]
+    candidates = [own, *(found for pattern in _HIDDEN for found in visible.glob(pattern))]
+    real = {Path(os.path.realpath(path)) for path in candidates}
+    return sorted(path for path in real if path.is_relative_to(visible) and path.is_dir())

@@ -1,0 +1,175 @@
+"""The zygote of the sandbox without namespaces (see `halo_forge.sandbox.confined`).
+
+It starts outside any sandbox, and splits in two. The child confines itself, forks for each job and is its monitor. The
+parent, the keeper, only waits. When the child has ended, for whatever reason, the keeper kills what is left and removes
+the files. The child ends when halo-forge does, so even SIGKILL leaves nothing behind.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import resource
+import select
+import time
+from _signal import SIG_DFL, SIGPIPE, SIGXFSZ, signal  # type: ignore[import-not-found]
+from _socket import AF_UNIX, SOCK_SEQPACKET, socketpair
+from _socket import socket as Socket
+
+from . import confinement, isolation
+from .forking import Forker, fail_to_start, split_program, wait_for_job
+from .messages import readable, receive, send
+from .monitor import Monitor
+from .process_calls import children, end_processes
+from .server import SIGKILL, reap
+from .syscalls import syscall
+from .view import WRITE
+
+TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+if TYPE_CHECKING:
+    from typing import Any
+
+    from .messages import Job
+    from .server import Exit
+
+JOB, SERVER = b"job", b"server"  # each has its own view and monitor
+_PR_SET_PDEATHSIG, _PR_SET_CHILD_SUBREAPER = 1, 36
+_SET_MODE_FILTER, _NEW_LISTENER, _WAIT_KILLABLE = 1, 8, 32
+_REAP_EVERY_S = 0.05
+
+
+def exec_programs(control_fd: int) -> None:
+    """Run a zygote whose forks become any program; see `forking.run_programs`."""
+    program, environment = split_program(wait_for_job(control_fd))
+    for number in (SIGPIPE, SIGXFSZ):  # Python ignores these
+        signal(number, SIG_DFL)
+    try:
+        os.execve(program[0], program, environment)
+    except OSError as error:
+        fail_to_start(program[0], error)
+
+
+class ConfinedForker(Forker):
+    """Isolates each fork by a filter whose calls it answers itself.
+
+    Args:
+        settings: made by `halo_forge.sandbox.confined.zygotes`.
+    """
+
+    def __init__(self, control: Socket, program: bytes, settings: dict[str, Any]) -> None:
+        isolation.call(*isolation.BLOCK_SIGNALS)
+        confinement.drop_privileges(settings["uid"], ignores_permissions=settings["ignores_permissions"])
+        _leave_keeper(control, settings["directory"])
+        if abi := settings["landlock"]:
+            confinement.restrict(abi, settings["readable"], settings["writable"])
+        # With ABI 1 the kernel is older than this flag, or a test wants it to look so.
+        self._flags = _NEW_LISTENER | (0 if abi == 1 else _WAIT_KILLABLE)
+        self._seccomp, self._program = settings["seccomp"], isolation.filter_argument(program)
+        self._listeners, self._to_monitor = socketpair(AF_UNIX, SOCK_SEQPACKET)  # each fork sends its listener
+        self._workdirs = {role: table[b"/tmp"][0] for role, table in settings["views"].items()}
+        self._to_empty = {real for real, access in settings["views"][JOB].values() if access == WRITE}
+        self._monitors = {
+            JOB: Monitor(settings["views"][JOB], settings["numbers"], self._of_job),
+            SERVER: Monitor(settings["views"][SERVER], settings["numbers"], self._of_server),
+        }
+        self._umask = os.umask(0)  # the monitor applies that of the caller
+        self._children = os.open(b"/proc/self/task/%d/children" % os.getpid(), os.O_RDONLY)
+        super().__init__(control)
+
+    def _of_server(self) -> list[int]:
+        return [self._server.pid] if self._server is not None and self._server.alive else []
+
+    def _of_job(self) -> list[int]:
+        server = self._of_server()
+        return [pid for pid in map(int, os.pread(self._children, 65536, 0).split()) if pid not in server]
+
+    def _fork(self, job: Job, fds: list[int], *, is_server: bool = False) -> tuple[int, list[str] | None]:
+        self._role = SERVER if is_server else JOB
+        self._channel = len(fds)  # the number that it gets in the fork
+        pid, arguments = super()._fork(job, [*fds, self._to_monitor.fileno()])
+        if pid:
+            (processes,) = (soft for which, soft, _ in job[-1][0] if which == resource.RLIMIT_NPROC)
+            self._monitors[self._role].processes.begin(pid, processes)
+        return pid, arguments
+
+    def _enter(self, job: Job) -> None:
+        os.setsid()
+        isolation.call(isolation.prctl, _PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0)
+        os.umask(self._umask)
+        os.chdir(self._workdirs[self._role])
+
+    def _drop_privileges(self, job: Job) -> None:
+        channel = Socket(AF_UNIX, SOCK_SEQPACKET, 0, self._channel)
+        for which, soft, hard in job[-1][0]:
+            if which == resource.RLIMIT_NPROC:  # it counts all of the user's processes, so the monitor does this
+                soft = hard = resource.getrlimit(which)[0]
+            resource.setrlimit(which, (soft, hard))
+        try:
+            listener = syscall(self._seccomp, _SET_MODE_FILTER, self._flags, self._program)
+        except OSError as error:
+            if error.errno != errno.EINVAL:
+                raise OSError(error.errno, f"seccomp: {error.strerror}") from None
+            listener = syscall(self._seccomp, _SET_MODE_FILTER, _NEW_LISTENER, self._program)  # before Linux 5.19
+        send(channel, self._role, (listener,))
+        os.close(listener)
+        channel.close()
+
+    def _ready(self, fds: tuple[int, ...], timeout_s: float | None = None) -> list[int]:
+        """Answer system calls until one of `fds` is readable."""
+        now = time.monotonic()
+        end, reap_at = float("inf") if timeout_s is None else now + timeout_s, now + _REAP_EVERY_S
+        poller = None
+        while True:
+            if poller is None:
+                monitors = {monitor.listener: monitor for monitor in self._monitors.values() if monitor.listener >= 0}
+                poller = select.poll()
+                for fd in (*fds, self._listeners.fileno(), *monitors):
+                    poller.register(fd, select.POLLIN)
+            ready = []
+            for fd, events in poller.poll(max(0.0, min(end, reap_at) - now) * 1000):
+                if fd in fds:
+                    ready.append(fd)
+                elif fd in monitors and events & select.POLLIN:
+                    monitors[fd].answer()
+                else:
+                    poller = None
+                    if fd in monitors:
+                        monitors[fd].stop()  # its processes have ended
+            if poller is None:
+                self._take_listeners()
+            now = time.monotonic()
+            if ready or now >= end:
+                return ready
+            if now >= reap_at:
+                self._monitors[JOB].processes.reap_orphans()
+                reap_at = now + _REAP_EVERY_S
+
+    def _take_listeners(self) -> None:
+        while readable(self._listeners.fileno()):
+            role, (listener,) = receive(self._listeners, len(SERVER))
+            self._monitors[role].listen(listener)
+
+    def _end_fork(self, pid: int) -> Exit:
+        os.kill(pid, SIGKILL)
+        end = reap(pid)
+        end_processes(self._of_job)  # none of them can fork, since no call is answered meanwhile
+        self._take_listeners()
+        self._monitors[JOB].stop()
+        for directory in self._to_empty:
+            confinement.empty_directory(directory)
+        return end
+
+
+def _leave_keeper(control: Socket, directory: bytes) -> None:
+    """Fork, and return in the child."""
+    isolation.call(isolation.prctl, _PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    if zygote := os.fork():
+        try:
+            control.close()
+            os.waitpid(zygote, 0)
+            end_processes(lambda: children(os.getpid()))
+            confinement.empty_directory(directory)
+            os.rmdir(directory)
+        finally:
+            os._exit(0)
+    isolation.call(isolation.prctl, _PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)

@@ -1,0 +1,257 @@
+"""The system calls that name a file, as the monitor makes them for a job.
+
+Each handler has the name and the arguments of its call, and returns its result or raises OSError. The monitor has the
+job's user id, so permissions are checked as usual. The calls without ``at`` exist only on x86_64.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import os
+import resource
+from stat import S_IFMT, S_IFREG, S_IMODE, S_ISDIR, S_ISFIFO, S_ISLNK, S_ISREG
+
+from .caller import ANSWERED, CONTINUE, error, signed
+from .syscalls import syscall
+from .view import AT_FDCWD, DEVICE, WRITE
+
+TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from .caller import Caller
+    from .view import Node, View
+
+_NOFOLLOW, _REMOVEDIR, _FOLLOW, _EMPTY_PATH = 0x100, 0x200, 0x400, 0x1000  # AT_ flags
+_RENAME_NOREPLACE = 1
+_NEW_FILE = os.O_CREAT | os.O_EXCL
+_UNNAMED = os.O_TMPFILE & ~os.O_DIRECTORY
+_LISTABLE = 0o500  # a directory keeps these permissions, so that its content can be measured
+_TIMES_BYTES = 32
+_stat = ctypes.create_string_buffer(144 if os.uname().machine == "x86_64" else 128)
+
+
+class FileCalls:
+    """The handlers for one view.
+
+    Args:
+        numbers: name -> number of system calls.
+        count_process: raises OSError if the job may have no further process.
+    """
+
+    def __init__(self, view: View, numbers: dict[str, int], count_process: Callable[[], object]) -> None:
+        self._view = view
+        self._numbers = numbers
+        self._count_process = count_process
+
+    def _find(self, caller: Caller, at: int, address: int, flags: int = 0) -> Node:
+        path = caller.string(address) if address else b""
+        if not path and flags & _EMPTY_PATH:
+            return self._view.descriptor(caller, signed(at))
+        return self._view.find(caller, signed(at), path, follow=not flags & _NOFOLLOW)
+
+    def _to_change(self, caller: Caller, at: int, address: int, flags: int = _NOFOLLOW) -> Node:
+        node = self._find(caller, at, address, flags)
+        if not self._view.may_change(node):
+            raise error(errno.EROFS)
+        return node
+
+    def _to_create(self, caller: Caller, at: int, address: int) -> bytes:
+        node = self._find(caller, at, address, _NOFOLLOW)
+        if node.mode or not self._view.may_change(node):
+            raise error(errno.EEXIST if node.mode else errno.EROFS)
+        return node.real
+
+    def openat(self, caller: Caller, at: int, path: int, flags: int, mode: int, *_: int) -> int:
+        flags = signed(flags)
+        if flags & os.O_PATH:  # the kernel does not pass such descriptors on
+            flags = flags & (os.O_CLOEXEC | os.O_DIRECTORY | os.O_NOFOLLOW) | os.O_NONBLOCK
+        is_new = flags & _NEW_FILE == _NEW_FILE
+        node = self._find(caller, at, path, _NOFOLLOW if is_new or flags & os.O_NOFOLLOW else 0)
+        if node.link:
+            raise error(errno.EEXIST if is_new else errno.ELOOP)
+        creates = flags & _UNNAMED or (flags & os.O_CREAT and not node.mode)
+        if not (node.mode or creates):
+            raise error(errno.ENOENT)
+        if (creates or flags & (os.O_ACCMODE | os.O_TRUNC)) and node.access not in (WRITE, DEVICE):
+            raise error(errno.EROFS)
+        if S_ISFIFO(node.mode) and not flags & os.O_NONBLOCK and not node.path.startswith(b"pipe:"):
+            return self._open_fifo(caller, node, flags)
+        fd = caller.hold(os.open(node.real, flags, _masked(caller, mode) if creates else 0))
+        try:
+            return caller.give(fd, flags)
+        except OSError:
+            if is_new:
+                os.unlink(node.real)  # an interrupted call is made again
+            raise
+
+    def _open_fifo(self, caller: Caller, node: Node, flags: int) -> int:
+        """This waits for the other end, so a fork does it. It counts as a process of the job, and ends with it."""
+        self._count_process()
+        fifo = caller.hold(os.open(node.real, os.O_PATH))
+        if os.fork() == 0:
+            try:
+                os.setsid()
+                caller.answer(caller.give(os.open(b"/proc/self/fd/%d" % fifo, flags & ~os.O_NOFOLLOW), flags))
+            except OSError as failure:
+                caller.answer(0, failure.errno or errno.EIO)
+            finally:
+                os._exit(0)
+        return ANSWERED
+
+    def newfstatat(self, caller: Caller, at: int, path: int, result: int, flags: int, *_: int) -> int:
+        node = self._find(caller, at, path, flags)
+        if not node.mode:
+            raise error(errno.ENOENT)
+        syscall(self._numbers["newfstatat"], AT_FDCWD, node.real, _stat, _NOFOLLOW if node.link else 0)
+        caller.write(result, _stat.raw)
+        return 0
+
+    def faccessat2(self, caller: Caller, at: int, path: int, mode: int, flags: int, *_: int) -> int:
+        node = self._find(caller, at, path, flags)
+        if not node.mode:
+            raise error(errno.ENOENT)
+        if mode & os.W_OK and node.access not in (WRITE, DEVICE):
+            raise error(errno.EROFS)
+        return 0 if node.link else syscall(self._numbers["faccessat"], AT_FDCWD, node.real, signed(mode))
+
+    def readlinkat(self, caller: Caller, at: int, path: int, result: int, size: int, *_: int) -> int:
+        node = self._find(caller, at, path, _NOFOLLOW)
+        if not node.link or signed(size) <= 0:
+            raise error(errno.EINVAL if node.mode else errno.ENOENT)
+        caller.write(result, link := node.link[: signed(size)])
+        return len(link)
+
+    def execveat(self, caller: Caller, at: int, path: int, _argv: int, _env: int, flags: int, *_: int) -> int:
+        """Only the caller itself can make this call, so a second thread could swap the path. Landlock checks again."""
+        node = self._find(caller, at, path, flags)
+        if not node.mode or (node.access == WRITE and _is_elsewhere(node)):
+            raise error(errno.ENOENT)
+        return CONTINUE
+
+    def chdir(self, caller: Caller, path: int, *_: int) -> int:
+        """A working directory outside the view gives no access, because relative paths are resolved in the view."""
+        if not self._find(caller, AT_FDCWD, path).mode:
+            raise error(errno.ENOENT)
+        return CONTINUE
+
+    def mkdirat(self, caller: Caller, at: int, path: int, mode: int, *_: int) -> None:
+        os.mkdir(self._to_create(caller, at, path), _masked(caller, mode) | _LISTABLE)
+
+    def mknodat(self, caller: Caller, at: int, path: int, mode: int, *_: int) -> None:
+        kind = S_IFMT(mode & 0xFFFF) or S_IFREG
+        if not (S_ISFIFO(kind) or S_ISREG(kind)):
+            raise error(errno.EPERM)
+        os.mknod(self._to_create(caller, at, path), kind | _masked(caller, mode))
+
+    def symlinkat(self, caller: Caller, target: int, at: int, path: int, *_: int) -> None:
+        os.symlink(caller.string(target), self._to_create(caller, at, path))
+
+    def linkat(self, caller: Caller, old_at: int, old: int, new_at: int, new: int, flags: int, *_: int) -> None:
+        source = self._find(caller, old_at, old, 0 if flags & _FOLLOW else _NOFOLLOW)
+        if not self._view.may_change(source):
+            raise error(errno.EXDEV)
+        target = self._to_create(caller, new_at, new)
+        syscall(self._numbers["linkat"], AT_FDCWD, source.real, AT_FDCWD, target, 0 if source.link else _FOLLOW)
+
+    def unlinkat(self, caller: Caller, at: int, path: int, flags: int, *_: int) -> None:
+        (os.rmdir if flags & _REMOVEDIR else os.unlink)(self._to_change(caller, at, path).real)
+
+    def renameat2(self, caller: Caller, old_at: int, old: int, new_at: int, new: int, flags: int, *_: int) -> None:
+        source, target = self._to_change(caller, old_at, old), self._to_change(caller, new_at, new)
+        if signed(flags) & ~_RENAME_NOREPLACE:
+            raise error(errno.EINVAL)
+        if flags & _RENAME_NOREPLACE and target.mode:
+            raise error(errno.EEXIST)
+        try:
+            os.rename(source.real, target.real)
+        except OSError as failure:
+            # The first version of Landlock refuses to move a file into another directory.
+            if failure.errno != errno.EXDEV or target.real.startswith(source.real + b"/"):
+                raise
+            if target.mode:
+                (os.rmdir if S_ISDIR(source.mode) else os.unlink)(target.real)
+            _move(source.real, target.real)
+
+    def fchmodat(self, caller: Caller, at: int, path: int, mode: int, *_: int) -> None:
+        _chmod(self._to_change(caller, at, path, 0), mode)
+
+    def fchmod(self, caller: Caller, fd: int, mode: int, *_: int) -> None:
+        _chmod(self._to_change(caller, fd, 0, _EMPTY_PATH), mode)
+
+    def fchownat(self, caller: Caller, at: int, path: int, uid: int, gid: int, flags: int, *_: int) -> None:
+        if not self._to_change(caller, at, path, flags).mode:
+            raise error(errno.ENOENT)
+        if signed(uid) not in (-1, os.getuid()) or signed(gid) not in (-1, os.getgid()):
+            raise error(errno.EPERM)
+
+    def utimensat(self, caller: Caller, at: int, path: int, times: int, flags: int, *_: int) -> None:
+        node = self._to_change(caller, at, path, flags if path else _EMPTY_PATH)
+        new = caller.read(times, _TIMES_BYTES) if times else None
+        syscall(self._numbers["utimensat"], AT_FDCWD, node.real, new, _NOFOLLOW if node.link else 0)
+
+    def truncate(self, caller: Caller, path: int, size: int, *_: int) -> None:
+        if size > resource.prlimit(caller.thread, resource.RLIMIT_FSIZE)[0]:
+            raise error(errno.EFBIG)
+        os.truncate(self._to_change(caller, AT_FDCWD, path, 0).real, size)
+
+    def handlers(self) -> dict[str, Callable[..., int | None]]:
+        """Name of a call -> its handler. Older calls are special cases of newer ones."""
+        here = AT_FDCWD
+        return {name: getattr(self, name) for name in self._numbers if hasattr(self, name)} | {
+            "open": lambda c, path, flags, mode, *_: self.openat(c, here, path, flags, mode),
+            "creat": lambda c, path, mode, *_: self.openat(c, here, path, os.O_CREAT | os.O_WRONLY | os.O_TRUNC, mode),
+            "stat": lambda c, path, result, *_: self.newfstatat(c, here, path, result, 0),
+            "lstat": lambda c, path, result, *_: self.newfstatat(c, here, path, result, _NOFOLLOW),
+            "access": lambda c, path, mode, *_: self.faccessat2(c, here, path, mode, 0),
+            "faccessat": lambda c, at, path, mode, *_: self.faccessat2(c, at, path, mode, 0),
+            "readlink": lambda c, *rest: self.readlinkat(c, here, *rest),
+            "execve": lambda c, path, *_: self.execveat(c, here, path, 0, 0, 0),
+            "mkdir": lambda c, *rest: self.mkdirat(c, here, *rest),
+            "mknod": lambda c, *rest: self.mknodat(c, here, *rest),
+            "symlink": lambda c, target, path, *_: self.symlinkat(c, target, here, path),
+            "link": lambda c, old, new, *_: self.linkat(c, here, old, here, new, 0),
+            "unlink": lambda c, path, *_: self.unlinkat(c, here, path, 0),
+            "rmdir": lambda c, path, *_: self.unlinkat(c, here, path, _REMOVEDIR),
+            "rename": lambda c, old, new, *_: self.renameat2(c, here, old, here, new, 0),
+            "renameat": lambda c, old_at, old, new_at, new, *_: self.renameat2(c, old_at, old, new_at, new, 0),
+            "chmod": lambda c, *rest: self.fchmodat(c, here, *rest),
+            "chown": lambda c, path, uid, gid, *_: self.fchownat(c, here, path, uid, gid, 0),
+            "lchown": lambda c, path, uid, gid, *_: self.fchownat(c, here, path, uid, gid, _NOFOLLOW),
+            "fchown": lambda c, fd, uid, gid, *_: self.fchownat(c, fd, 0, uid, gid, _EMPTY_PATH),
+        }
+
+
+def _is_elsewhere(node: Node) -> bool:
+    """Whether the kernel would find another file under this name, as for ``/tmp/program``."""
+    return node.path != node.real and not node.real.startswith(b"/proc/self/fd/")
+
+
+def _masked(caller: Caller, mode: int) -> int:
+    return mode & 0o777 & ~int(caller.status(b"Umask"), 8)
+
+
+def _chmod(node: Node, mode: int) -> None:
+    os.chmod(node.real, mode & 0o1777 | (_LISTABLE if S_ISDIR(node.mode) else 0))
+
+
+def _move(source: bytes, target: bytes) -> None:
+    """Move by copying."""
+    found = os.lstat(source)
+    if S_ISDIR(found.st_mode):
+        os.mkdir(target, 0o700)
+        for name in os.listdir(source):
+            _move(source + b"/" + name, target + b"/" + name)
+        os.chmod(target, S_IMODE(found.st_mode))
+    elif S_ISLNK(found.st_mode):
+        os.symlink(os.readlink(source), target)
+    elif S_ISREG(found.st_mode):
+        with open(source, "rb") as old, open(target, "xb") as new:
+            while os.sendfile(new.fileno(), old.fileno(), None, found.st_size):
+                pass
+        os.chmod(target, S_IMODE(found.st_mode))
+    else:
+        raise error(errno.EXDEV)
+    os.utime(target, ns=(found.st_atime_ns, found.st_mtime_ns), follow_symlinks=False)
+    (os.rmdir if S_ISDIR(found.st_mode) else os.unlink)(source)

@@ -1,0 +1,92 @@
+"""The monitor of a job: answers the system calls that the filter stops, in place of namespaces.
+
+The handlers are in `file_calls`, `socket_calls` and `process_calls`. Once the monitor has stopped listening, all those
+calls fail, so what is left of a job can neither open a file nor start a process.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from fcntl import ioctl
+
+from .caller import Caller, Memory
+from .file_calls import FileCalls
+from .process_calls import ProcessCalls
+from .socket_calls import SocketCalls
+from .view import View
+
+TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from .view import Table
+
+_SET_FLAGS, _SYNC_WAKE_UP = 0x40082104, 1
+
+
+class Monitor:
+    """The monitor of one job after the other.
+
+    Args:
+        numbers: name -> number of the calls that the filter stops.
+        tops: see `ProcessCalls`.
+
+    Attributes:
+        listener: becomes readable when a call waits; -1 between jobs.
+    """
+
+    def __init__(self, table: Table, numbers: dict[str, int], tops: Callable[[], list[int]]) -> None:
+        self.listener = -1
+        self.processes = ProcessCalls(tops)
+        view = View(table, self.processes.is_member)
+        handlers = FileCalls(view, numbers, self.processes.clone).handlers()
+        handlers |= SocketCalls(view).handlers() | self.processes.handlers()
+        self._handlers = {number: handlers[name] for name, number in numbers.items()}
+        self._memory = Memory()
+        self._change_memory = {numbers.get(name) for name in ("clone", "fork", "vfork", "execve", "execveat")}
+        self._undelivered: dict[int, tuple[int, list[int]]] = {}  # thread -> a change that was made for it
+
+    def listen(self, listener: int) -> None:
+        """Take the listener of a new job's filter."""
+        self.stop()
+        self.listener = listener
+        try:  # noqa: SIM105 - importing contextlib takes longer than all that is done here
+            ioctl(listener, _SET_FLAGS, _SYNC_WAKE_UP)  # caller and monitor take turns on one processor
+        except OSError:
+            pass  # before Linux 6.6
+
+    def stop(self) -> None:
+        """Stop listening."""
+        if self.listener >= 0:
+            os.close(self.listener)
+            self.listener = -1
+            self._undelivered.clear()
+            self._memory.close()
+
+    def answer(self) -> None:
+        """Answer the call that waits."""
+        try:
+            caller = Caller(self.listener, self._memory)
+        except OSError:
+            return  # it was interrupted
+        call = caller.number, caller.arguments
+        result: int | None = None
+        error_number = 0
+        try:
+            if self._undelivered.pop(caller.thread, None) != call:
+                result = self._handlers[caller.number](caller, *caller.arguments)
+        except OSError as failure:
+            result, error_number = 0, failure.errno or errno.EINVAL
+        except (OverflowError, ValueError, IndexError, RecursionError):  # from arguments that make no sense
+            result, error_number = 0, errno.EINVAL
+        try:
+            caller.answer(result or 0, error_number)
+        except OSError:
+            # Before Linux 5.19 a signal can interrupt a call that is being handled, and the caller makes it again.
+            # Handlers that change something return None, and must not run twice.
+            if result is None:
+                self._undelivered[caller.thread] = call
+        caller.close()
+        if caller.number in self._change_memory:
+            self._memory.close()

@@ -1,0 +1,73 @@
+"""The zygote of the strict sandbox, which gives each fork namespaces of its own (see `isolation`)."""
+
+from __future__ import annotations
+
+import os
+import time
+
+from . import isolation
+from .forking import Forker
+from .server import SIGKILL, reap
+
+TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+if TYPE_CHECKING:
+    from _socket import socket as Socket
+
+    from .messages import Job
+    from .server import Exit
+
+_SOCKSTAT_BYTES = 4096
+_SOCKET_CHECKS, _SOCKET_CHECK_EVERY_S = 40, 0.005  # because the kernel frees some sockets with a short delay
+
+
+class NamespacedForker(Forker):
+    """Isolates each fork by namespaces. See `forking.wait_for_job` for `as_first`."""
+
+    def __init__(self, control: Socket, program: bytes, *, as_first: bool) -> None:
+        self._as_first = as_first
+        self._filter = isolation.filter_call(program)
+        isolation.empty_bounding_set()
+        self._namespace = os.open("/proc/self/ns/pid", os.O_RDONLY)
+        self._sockstat = os.open("/proc/self/net/sockstat", os.O_RDONLY)
+        self._sockets = self._count_sockets()
+        isolation.call(*isolation.NOT_DUMPABLE)  # process 1 of each fork shares all memory with this one
+        super().__init__(control)
+
+    def _prepare(self, *, has_new_server: bool = False) -> None:
+        if has_new_server:
+            self._sockets = self._count_sockets()
+        self._first = isolation.new_namespace(self._namespace, as_first=self._as_first)
+
+    def _enter(self, job: Job) -> None:
+        if self._first:
+            os.setpgid(0, 1)  # so that a signal to its process group does not reach the zygote
+        else:
+            os.setsid()
+        isolation.enter_namespaces(job[2])
+
+    def _drop_privileges(self, job: Job) -> None:
+        rlimits, uid, outer_ids, _ = job[-1]
+        isolation.drop_privileges(uid, outer_ids, rlimits, self._filter)
+
+    def _end_fork(self, pid: int) -> Exit:
+        if self._first:
+            os.kill(self._first, SIGKILL)
+        end = reap(pid)
+        if self._first:
+            os.waitpid(self._first, 0)
+        return end
+
+    def _is_clean(self) -> bool:
+        """Whether the fork that ended left no sockets behind. A socket that was sent through itself outlives it."""
+        for _ in range(_SOCKET_CHECKS):
+            remaining = self._count_sockets()
+            if remaining <= self._sockets:
+                self._sockets = remaining
+                return True
+            time.sleep(_SOCKET_CHECK_EVERY_S)
+        return False
+
+    def _count_sockets(self) -> int:
+        """The number of sockets, including connections in TIME-WAIT, which keep a port for a minute after they end."""
+        found = os.pread(self._sockstat, _SOCKSTAT_BYTES, 0).split()
+        return int(found[found.index(b"used") + 1]) + int(found[found.index(b"tw") + 1])

@@ -1,0 +1,174 @@
+"""The system calls that start a process or act on one, as the monitor checks them for a job; and the end of a job.
+
+The monitor is a subreaper, so every process of a job descends from it. No process starts without its consent. That
+limits their number, and lets it kill them all, however quickly they try to fork.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from sys import byteorder
+
+from .caller import CONTINUE, error, field, read_file, signed
+
+TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from .caller import Caller
+
+HOST_NAME = "sandbox"
+_SIGKILL = 9
+_SA_RESTART = 0x10000000
+_WORD_BYTES, _NAME_BYTES = 8, 65
+_ALL_CHILDREN = 0x40000000  # __WALL
+
+
+class ProcessCalls:
+    """The handlers for the processes of one job after the other; see `file_calls`.
+
+    Args:
+        tops: returns the children of the monitor that belong to the job: its first process, and orphans.
+    """
+
+    def __init__(self, tops: Callable[[], list[int]]) -> None:
+        self._tops = tops
+        self._first = self._max_threads = self._threads = 0
+        self._counted: list[int] = []  # to see that these still exist is much quicker than to find them
+
+    def begin(self, first: int, max_threads: int) -> None:
+        """A job begins with this process, and may have so many processes and threads."""
+        self._first, self._max_threads, self._threads = first, max_threads, 1
+        self._counted = []
+
+    def reap_orphans(self) -> None:
+        """Reap the orphans that have ended, as process 1 would."""
+        for pid in self._tops():
+            if pid != self._first:
+                os.waitpid(pid, os.WNOHANG | _ALL_CHILDREN)
+
+    def is_member(self, pid: int) -> bool:
+        """Whether a process or thread belongs to the job."""
+        tops = self._tops()
+        try:
+            while pid > 1:
+                status = b"/proc/%d/status" % pid
+                if int(field(status, b"Tgid")) in tops:
+                    return True
+                pid = int(field(status, b"PPid"))
+        except (OSError, IndexError):
+            pass  # it has ended
+        return False
+
+    def clone(self, *_: object) -> int:
+        if self._threads >= self._max_threads:  # the ends of threads are not seen, so count again
+            if len(self._counted) < self._max_threads or not all(map(_group, self._counted)):
+                self.reap_orphans()
+                self._counted = [int(thread) for pid in self._members() for thread in _threads(pid)]
+            self._threads = len(self._counted)
+            if self._threads >= self._max_threads:
+                raise error(errno.EAGAIN)
+        self._threads += 1
+        return CONTINUE
+
+    def kill(self, caller: Caller, target: int, number: int, *_: int) -> int:
+        pid = signed(target)
+        if pid >= 0:  # 0 is the caller's group, which lies within the job's own session
+            return self._on_process(caller, pid)
+        if pid == -1:
+            others = set(self._members()) - {int(caller.status(b"Tgid"))}
+            if not [member for member in others if _signal(member, signed(number))]:
+                raise error(errno.ESRCH)
+            return 0
+        if -pid not in map(_group, self._members()):
+            raise error(errno.ESRCH)
+        return CONTINUE
+
+    def _on_process(self, caller: Caller, target: int, *_: int) -> int:
+        """Allow a call whose first argument is a process or thread of the job."""
+        pid = signed(target)
+        if pid in (1, os.getpid()):
+            return 0  # like process 1 of a namespace, the monitor is not affected
+        if pid not in (0, caller.thread) and not self.is_member(pid):
+            raise error(errno.ESRCH)
+        return CONTINUE
+
+    def setpriority(self, caller: Caller, which: int, who: int, *_: int) -> int:
+        if signed(which) != os.PRIO_PROCESS:
+            raise error(errno.EPERM)
+        return self._on_process(caller, who)
+
+    def rt_sigaction(self, caller: Caller, _sigchld: int, action: int, *_: int) -> int:
+        """Make calls restart after SIGCHLD.
+
+        A call that waits for the monitor can be interrupted, and shells do not expect that of fork() or stat().
+        """
+        if action and int.from_bytes(caller.read(action, _WORD_BYTES), byteorder) > 1:  # neither default nor ignored
+            flags = int.from_bytes(caller.read(action + _WORD_BYTES, _WORD_BYTES), byteorder)
+            caller.write(action + _WORD_BYTES, (flags | _SA_RESTART).to_bytes(_WORD_BYTES, byteorder))
+        return CONTINUE
+
+    def uname(self, caller: Caller, result: int, *_: int) -> None:
+        system, _name, *rest = os.uname()
+        names = (system, HOST_NAME, *rest, "(none)")
+        caller.write(result, b"".join(name.encode().ljust(_NAME_BYTES, b"\0") for name in names))
+
+    def handlers(self) -> dict[str, Callable[..., int | None]]:
+        """Name of a call -> its handler."""
+        signals = ("tkill", "tgkill", "rt_sigqueueinfo", "rt_tgsigqueueinfo")
+        scheduling = ("sched_setaffinity", "sched_setattr", "sched_setparam", "sched_setscheduler")
+        return {
+            **dict.fromkeys(("clone", "fork", "vfork"), self.clone),
+            **dict.fromkeys(signals + scheduling, self._on_process),
+            **{name: getattr(self, name) for name in ("kill", "setpriority", "rt_sigaction", "uname")},
+        }
+
+    def _members(self) -> list[int]:
+        found = self._tops()
+        for pid in found:  # it grows on the way
+            found += children(pid)
+        return found
+
+
+def children(pid: int) -> list[int]:
+    """The children of a process, including zombies."""
+    found: list[int] = []
+    for thread in _threads(pid):
+        try:  # noqa: SIM105 - importing contextlib takes longer than all that is done here
+            found += map(int, read_file(b"/proc/%d/task/%s/children" % (pid, thread)).split())
+        except OSError:
+            pass  # it has ended
+    return found
+
+
+def end_processes(tops: Callable[[], list[int]]) -> None:
+    """Kill and reap these children of this process. Theirs become its children then, and follow."""
+    while pids := tops():
+        for pid in pids:
+            os.kill(pid, _SIGKILL)
+        for pid in pids:
+            os.waitpid(pid, _ALL_CHILDREN)
+
+
+def _threads(pid: int) -> list[bytes]:
+    try:
+        return os.listdir(b"/proc/%d/task" % pid)
+    except OSError:
+        return []
+
+
+def _signal(pid: int, number: int) -> bool:
+    try:
+        os.kill(pid, number)
+    except ProcessLookupError:
+        return False
+    return True
+
+
+def _group(pid: int) -> int:
+    """The process group of a process or thread; 0 if it has ended."""
+    try:
+        return os.getpgid(pid)
+    except ProcessLookupError:
+        return 0

@@ -1,0 +1,116 @@
+"""The system calls that give a socket an address, as the monitor makes them for a job.
+
+A job can run a server and connect to it, and reach nothing else. It has an address of its own in 127.0.0.0/8, which
+every loopback address stands for. The filter allows only TCP over IPv4, and Unix stream sockets.
+
+A default container does not let the monitor take a socket from a process (pidfd_getfd). So it binds or connects a new
+one, and puts that in its place. Options that were set before are lost.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from _socket import AF_INET, AF_UNIX, IPPROTO_IP, SO_REUSEADDR, SOCK_STREAM, SOL_SOCKET, inet_ntoa
+from _socket import socket as Socket
+from stat import S_ISSOCK
+from sys import byteorder
+
+from .caller import CONTINUE, error, read_file, signed
+from .view import AT_FDCWD
+
+TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from .caller import Caller
+    from .view import View
+
+_TYPE_MASK, _TCP = 0xF, 6
+_IP_BIND_ADDRESS_NO_PORT = 24
+_MAX_ADDRESS_BYTES = 128
+_CONNECT_TIMEOUT_S = 1.0  # if the server's backlog is full; the monitor answers no other call meanwhile
+
+
+class SocketCalls:
+    """The handlers for one view; see `file_calls`."""
+
+    def __init__(self, view: View) -> None:
+        self._view = view
+        self._address = b"\x7f" + (0x80 | os.urandom(1)[0] >> 1).to_bytes(1, "big") + os.urandom(1) + b"\x01"
+        self._prefix = b"\0%s/" % os.urandom(6).hex().encode()  # of abstract names
+
+    def socket(self, caller: Caller, family: int, kind: int, protocol: int, *_: int) -> int:
+        if signed(family) not in (AF_UNIX, AF_INET):
+            raise error(errno.EAFNOSUPPORT)
+        if kind & _TYPE_MASK != SOCK_STREAM or signed(protocol) not in (0, _TCP):
+            raise error(errno.EACCES)  # a datagram can be sent to any address
+        if signed(family) == AF_UNIX:
+            return CONTINUE
+        new = self._tcp_socket(0, takes_port=False)  # otherwise listen() would bind it to every interface
+        new.setblocking(not kind & os.O_NONBLOCK)
+        return caller.give(caller.hold(new.detach()), signed(kind))
+
+    def bind(self, caller: Caller, fd: int, address: int, size: int, *_: int) -> None:
+        family, name = self._read(caller, fd, address, size)
+        if family == AF_INET:
+            new = self._tcp_socket(_port(name, errno.EADDRNOTAVAIL))
+        else:
+            new = Socket(AF_UNIX)
+            new.bind(self._unix_name(caller, name, follow=False))
+        caller.replace(signed(fd), caller.hold(new.detach()))
+
+    def connect(self, caller: Caller, fd: int, address: int, size: int, *_: int) -> None:
+        family, name = self._read(caller, fd, address, size)
+        if family == AF_INET:
+            port = _port(name, errno.ENETUNREACH)
+            # Without this check, a server of the machine that listens on all addresses would answer.
+            listening = b" %08X:%04X 00000000:0000 0A " % (int.from_bytes(self._address, byteorder), port)
+            if listening not in read_file(b"/proc/self/net/tcp"):
+                raise error(errno.ECONNREFUSED)
+            new = self._tcp_socket(0, takes_port=False)
+            new.settimeout(_CONNECT_TIMEOUT_S)
+            new.connect((inet_ntoa(self._address), port))
+        else:
+            new = Socket(AF_UNIX)
+            new.settimeout(_CONNECT_TIMEOUT_S)
+            new.connect(self._unix_name(caller, name, follow=True))
+        caller.replace(signed(fd), caller.hold(new.detach()))
+
+    def handlers(self) -> dict[str, Callable[..., int | None]]:
+        """Name of a call -> its handler."""
+        return {"socket": self.socket, "bind": self.bind, "connect": self.connect}
+
+    def _read(self, caller: Caller, fd: int, address: int, size: int) -> tuple[int, bytes]:
+        """The family of an address, and the rest of it."""
+        if not S_ISSOCK(self._view.descriptor(caller, signed(fd)).mode):
+            raise error(errno.ENOTSOCK)
+        if not 2 <= signed(size) <= _MAX_ADDRESS_BYTES:
+            raise error(errno.EINVAL)
+        content = caller.read(address, signed(size))
+        family = int.from_bytes(content[:2], byteorder)
+        if family not in (AF_UNIX, AF_INET):
+            raise error(errno.EAFNOSUPPORT)
+        return family, content[2:]
+
+    def _tcp_socket(self, port: int, *, takes_port: bool = True) -> Socket:
+        new = Socket(AF_INET)
+        new.setsockopt(SOL_SOCKET, SO_REUSEADDR, 1)  # connections of earlier jobs may be in TIME-WAIT
+        new.setsockopt(IPPROTO_IP, _IP_BIND_ADDRESS_NO_PORT, not takes_port)
+        new.bind((inet_ntoa(self._address), port))
+        return new
+
+    def _unix_name(self, caller: Caller, name: bytes, *, follow: bool) -> bytes:
+        if name[:1] in (b"", b"\0"):
+            return name if name.startswith(self._prefix) else self._prefix + (name[1:] or os.urandom(8))
+        node = self._view.find(caller, AT_FDCWD, name.partition(b"\0")[0], follow=follow)
+        if not self._view.may_change(node):
+            raise error(errno.EACCES)
+        return node.real
+
+
+def _port(name: bytes, otherwise: int) -> int:
+    """The port of an IPv4 address on this machine."""
+    if name[2:3] != b"\x7f" and name[2:6] != bytes(4):
+        raise error(otherwise)
+    return int.from_bytes(name[:2], "big")

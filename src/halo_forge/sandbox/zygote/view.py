@@ -1,0 +1,184 @@
+"""The files that a program without a mount namespace sees, and the resolution of its paths.
+
+The monitor follows each path name by name, as the kernel would, through a table that plays the part of mounts. What is
+not in the table does not exist. The result is a real path without symbolic links. It can't change before it is used:
+every change of a job to the file system is made by its monitor, one after the other.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from stat import S_IFLNK, S_ISDIR, S_ISLNK
+
+from .caller import error
+
+TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import TypeAlias
+
+    from .caller import Caller
+
+    Table: TypeAlias = dict[bytes, tuple[bytes, int]]  # path in the view -> real path, access
+
+EMPTY, READ, DEVICE, WRITE = range(4)
+"""Access to an entry of the table. EMPTY is a directory with nothing but other entries in it. A DEVICE can be opened
+for writing. Below WRITE, anything can be changed."""
+_OWN_PROCESS, _OTHER_PROCESS = 4, 5  # directories in /proc
+AT_FDCWD = -100
+_MAX_LINKS = 40
+_MAX_NAMES = 1024  # of a path and its links together, so that no call keeps the monitor busy for long
+_MAX_CACHED, _MAX_CACHED_PATH = 4096, 256  # each fork of the zygote gets slower as its memory grows
+_OF_OTHER_PROCESSES = frozenset((b"cmdline", b"comm", b"stat", b"statm", b"status"))
+_OF_OWN_PROCESS = _OF_OTHER_PROCESSES | frozenset(
+    b"auxv cwd environ exe fd fdinfo io limits maps mem schedstat smaps smaps_rollup task".split()
+)
+
+
+class Node:
+    """A name in the view.
+
+    Attributes:
+        path: its path there; empty for the root.
+        mode: its type; 0 if there is no such file, but its directory exists.
+        link: its target, if it is a symbolic link.
+    """
+
+    __slots__ = ("access", "link", "mode", "path", "real")
+
+    def __init__(self, path: bytes, real: bytes, access: int, mode: int, link: bytes = b"") -> None:
+        self.path, self.real, self.access, self.mode, self.link = path, real, access, mode, link
+
+
+class View:
+    """Resolves the paths of one job after the other.
+
+    Args:
+        is_member: whether a process id is one of the job's.
+    """
+
+    def __init__(self, table: Table, is_member: Callable[[int], bool]) -> None:
+        self._table = table
+        self._is_member = is_member
+        self._root = _look_at(b"", *table[b"/"])
+        self._writable = tuple({real + b"/" for real, access in table.values() if access == WRITE})
+        self._cache: dict[bytes, Node] = {}  # path -> what it names, if no job can change that
+
+    def find(self, caller: Caller, directory: int, path: bytes, *, follow: bool) -> Node:
+        """What `path` names, starting at a descriptor of the caller. Its last name need not exist.
+
+        Args:
+            follow: whether to follow the last name if it is a symbolic link.
+        """
+        if (known := self._cache.get(path)) is not None and not (known.link and follow):
+            return known
+        if not path:
+            raise error(errno.ENOENT)
+        if path[0] != ord("/"):
+            start = os.readlink(_link_of(caller, directory))
+            if not start.startswith(b"/"):
+                raise error(errno.ENOTDIR)
+            path = start + b"/" + path
+        names = path.rstrip(b"/").split(b"/")[::-1]
+        must_be_directory = path.endswith(b"/")
+        nodes, links, steps, cache = [self._root], 0, 0, self._cache
+        is_fixed = True  # whether all names on the way are cached
+        while names:
+            if (steps := steps + 1) > _MAX_NAMES:
+                raise error(errno.ENAMETOOLONG)
+            name, parent = names.pop(), nodes[-1]
+            if not S_ISDIR(parent.mode):
+                raise error(errno.ENOTDIR if parent.mode else errno.ENOENT)
+            if name == b"..":
+                del nodes[max(1, len(nodes) - 1) :]
+            elif name and name != b".":
+                if (node := cache.get(parent.path + b"/" + name)) is None:
+                    node, is_fixed = self._child(caller, parent, name), False
+                is_fixed = is_fixed and not (node.link and not names)  # then the result depends on `follow`
+                if not (node.link and (names or follow or must_be_directory)):
+                    nodes.append(node)
+                elif not names and parent.access == _OWN_PROCESS and parent.path.endswith(b"/fd"):
+                    return self.descriptor(caller, int(name))
+                elif (links := links + 1) > _MAX_LINKS:
+                    raise error(errno.ELOOP)
+                else:
+                    names += node.link.rstrip(b"/").split(b"/")[::-1]
+                    if node.link.startswith(b"/"):
+                        del nodes[1:]
+        if must_be_directory and nodes[-1].mode and not S_ISDIR(nodes[-1].mode):
+            raise error(errno.ENOTDIR)
+        if is_fixed and len(path) <= _MAX_CACHED_PATH:
+            self._remember(path, nodes[-1])
+        return nodes[-1]
+
+    def descriptor(self, caller: Caller, number: int) -> Node:
+        """The file that a descriptor of the caller refers to now. It may have no name."""
+        try:
+            fd = caller.hold(os.open(_link_of(caller, number), os.O_PATH))
+        except FileNotFoundError:
+            raise error(errno.EBADF) from None
+        real = b"/proc/self/fd/%d" % fd
+        name = os.readlink(real)
+        if name.startswith(self._writable):
+            access = WRITE
+        elif name.startswith((b"pipe:", b"/memfd:")) or self._table.get(name) == (name, DEVICE):
+            access = DEVICE
+        else:
+            access = READ
+        return Node(name, real, access, os.fstat(fd).st_mode)
+
+    def may_change(self, node: Node) -> bool:
+        """Whether a job may create, remove or change this file."""
+        return node.access == WRITE and node.path not in self._table
+
+    def _child(self, caller: Caller, parent: Node, name: bytes) -> Node:
+        path = parent.path + b"/" + name
+        if path in self._table:
+            node = _look_at(path, *self._table[path])
+        elif parent.access in (READ, WRITE):
+            node = _look_at(path, parent.real + b"/" + name, parent.access)
+        elif path.startswith(b"/proc/"):
+            return self._in_proc(caller, parent, name, path)
+        else:
+            raise error(errno.ENOENT)
+        if node.mode and not self.may_change(node):
+            self._remember(path, node)
+        return node
+
+    def _remember(self, path: bytes, node: Node) -> None:
+        if len(self._cache) >= _MAX_CACHED:
+            self._cache.clear()
+        self._cache[path] = node
+
+    def _in_proc(self, caller: Caller, parent: Node, name: bytes, path: bytes) -> Node:
+        """A process sees its own directory, and of the job's other processes only what `ps` needs.
+
+        That keeps a solution from the memory and the descriptors of its tester.
+        """
+        if parent.path == b"/proc":
+            own = caller.status(b"Tgid")
+            if name in (b"self", b"thread-self"):
+                link = own if name == b"self" else b"%s/task/%d" % (own, caller.thread)
+                return Node(path, path, READ, S_IFLNK, link)
+            if name == own:
+                return _look_at(path, path, _OWN_PROCESS)
+            if name.isdigit() and self._is_member(int(name)):
+                return _look_at(path, path, _OTHER_PROCESS)
+        elif parent.access == _OWN_PROCESS and (name.isdigit() or name in _OF_OWN_PROCESS):
+            return _look_at(path, path, _OWN_PROCESS)
+        elif parent.access == _OTHER_PROCESS and name in _OF_OTHER_PROCESSES:
+            return _look_at(path, path, _OTHER_PROCESS)
+        raise error(errno.ENOENT)
+
+
+def _link_of(caller: Caller, number: int) -> bytes:
+    return b"/proc/%d/cwd" % caller.thread if number == AT_FDCWD else b"/proc/%d/fd/%d" % (caller.thread, number)
+
+
+def _look_at(path: bytes, real: bytes, access: int) -> Node:
+    try:
+        mode = os.lstat(real).st_mode
+    except FileNotFoundError:
+        return Node(path, real, access, 0)
+    return Node(path, real, access, mode, os.readlink(real) if S_ISLNK(mode) else b"")
