@@ -12,16 +12,16 @@ import secrets
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypeVar, get_args
 
 from halo_forge.errors import UserError
 from halo_forge.models.function import ModelFunction
 from halo_forge.report.notebook import open_display
 from halo_forge.result import Result
+from halo_forge.results.caveats import caveats_of
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.decide_settings import NOT_FOR_DECIDE, DecideSettings
-from halo_forge.runs.events import Event, Listener, Note
+from halo_forge.runs.events import Event, Finished, Listener, Note
 from halo_forge.runs.fields import PathName, ks_as_given, parse_metrics
 from halo_forge.runs.spec import RunSettings, RunSpec, ScoreSettings
 
@@ -219,7 +219,15 @@ def _listening() -> Iterator[Listener]:
     with open_display() as display:
 
         def listen(event: Event) -> None:
-            display(replace(event, text=_about_keywords(event.text)) if isinstance(event, Note) else event)
+            match event:
+                case Note(text, alarming):
+                    display(Note(_about_keywords(text), alarming))
+                case Finished(result):  # the caller may never print more of it than a number
+                    for caveat in caveats_of(result):
+                        listen(Note(f"WARNING: {caveat}", alarming=True))
+                    display(Note(f"result   {result.path}"))
+                case _:
+                    display(event)
 
         yield listen
 

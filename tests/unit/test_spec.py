@@ -13,6 +13,7 @@ from halo_forge.cli.verbs.benchmark import RunOptions, ScoreOptions
 from halo_forge.errors import UserError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.runs.spec import RunSettings, RunSpec, ScoreSettings
+from halo_forge.types import PromptStyle
 
 
 def spec(**settings: Any) -> RunSpec:
@@ -43,6 +44,7 @@ def test_values_may_be_written_as_options_or_as_python_has_them() -> None:
         html=Path("x"),
     )
     assert typed == native == RunSpec(**native.given()) == pickle.loads(pickle.dumps(native))
+    assert spec(prompt_style="chat").sampling_settings().prompt_style is PromptStyle.CHAT
     assert spec(output="~/x/").output == f"{Path.home()}/x/"
 
 

@@ -11,29 +11,17 @@ from halo_forge.report.progress import Display, line_of
 from halo_forge.report.terminal import format_interval, format_percent, pluralise
 from halo_forge.result import Result
 from halo_forge.results.caveats import caveats_of
-from halo_forge.runs.events import Done, Event, Finished, Note, Progress, Waiting
+from halo_forge.runs.events import Done, Event, Note, Progress, Waiting
 
 
 def open_display() -> Display:
-    """The display for the place where Python runs: a notebook, or else standard error. It shows a result's caveats."""
+    """The display for the place where Python runs: a notebook, or else standard error."""
     ipython = sys.modules.get("IPython")
     in_notebook = ipython is not None and hasattr(ipython.get_ipython(), "kernel")
-    return (_NotebookDisplay if in_notebook else _ScriptDisplay)(TextConsole(stderr=True))
+    return (_NotebookDisplay if in_notebook else Display)(TextConsole(stderr=True))
 
 
-class _ScriptDisplay(Display):
-    """The caller may never print more of a result than a number, so what qualifies that is said here."""
-
-    def __call__(self, event: Event) -> None:
-        if not isinstance(event, Finished):
-            super().__call__(event)
-            return
-        for caveat in caveats_of(event.result):
-            self(Note(f"WARNING: {caveat}", alarming=True))
-        self(Note(f"result   {event.result.path}"))
-
-
-class _NotebookDisplay(_ScriptDisplay):
+class _NotebookDisplay(Display):
     """Needs no widgets: IPython can replace an output that it has shown."""
 
     _shown: Any = None  # the handle of that output, until it is done
@@ -50,8 +38,6 @@ class _NotebookDisplay(_ScriptDisplay):
                 self._show(line_of(event), event.judged, event.total)
             case Done():
                 self._shown = None
-            case _:
-                super().__call__(event)
 
     def _show(self, line: str, done: int, total: int | None) -> None:
         bar = "" if total is None else f'<progress value="{done}" max="{total}"></progress> '

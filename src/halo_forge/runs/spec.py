@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import fields, replace
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import model_validator
+from pydantic import AfterValidator, model_validator
 
 from halo_forge.errors import UserError
 from halo_forge.judge.client import default_workers
@@ -141,7 +141,9 @@ class RunSettings(ScoreSettings):
     think_budget: Annotated[int | None, at_least(1, "leaves no room for a thought")] = None
     seed: int | None = None
     system_prompt: str | None = None
-    prompt_style: PromptStyle = PromptStyle.AUTO
+    prompt_style: Annotated[PromptStyle | Literal["auto", "chat", "completion"], AfterValidator(PromptStyle)] = (
+        PromptStyle.AUTO
+    )
     stop: Annotated[Sequence[str], parsed_by(several)] = ()
     few_shot: PathName | None = None
     n_few_shot: Annotated[int | None, allowed(lambda count: count >= 0, "give 0 (no examples) or more")] = None
