@@ -8,7 +8,7 @@ import pytest
 
 from asking import HASTY, ask, problems
 from halo_forge.errors import EngineError, ModelError
-from halo_forge.types import FinishReason
+from halo_forge.types import Anomaly, FinishReason
 from serving import Act, Body, End, answer, delta, error, prompt_of, right, serving, stream
 
 
@@ -26,6 +26,11 @@ FAILURES = {
     "an error beside the choice": Act({**answer({"prompt": "half"}), "error": "gone"}),
     "no token": reply("", "stop", 0),
     "no token up to the limit": reply(None, "length", 0),
+    "nothing, and no count": Act({"choices": [{"message": {"content": None}, "finish_reason": "stop"}]}),
+    "a line break of no token": reply("\n", "stop", 0),
+    "tokens without a choice": Act({"choices": [], "usage": {"completion_tokens": 7}}),
+    "half a block without a reason": reply("```python\ndef f(", None),
+    "the same in a stream": stream(delta(content="```c\nint"), {"choices": [], "usage": {"completion_tokens": 7}}),
     "nothing at all": Act({"choices": [{"message": {}}]}),
     "an error in a stream": stream(delta(content="half"), {"error": {"message": "gone"}}),
     "the same from an older llama-server": stream(delta(content="half"), 'error: {"code": 500, "message": "gone"}'),
@@ -86,6 +91,36 @@ def test_an_empty_answer_that_the_model_chose_is_its_answer() -> None:
     with serving(lambda *_: reply("", "stop", 1)) as server:
         (sample,) = ask(server)
     assert (sample.text, sample.finish_reason, len(server.asked)) == ("", FinishReason.STOP, 1)
+
+
+@pytest.mark.parametrize(
+    ("text", "tokens", "finish"),
+    [("```c\nint a;\n```", 7, FinishReason.UNKNOWN), ("```c\nint", 9999, FinishReason.LENGTH)],
+)
+def test_a_server_without_finish_reasons_is_usable(text: str, tokens: int, finish: FinishReason) -> None:
+    with serving(lambda *_: reply(text, None, tokens)) as server:
+        (sample,) = ask(server)
+    assert (sample.text, sample.finish_reason) == (text, finish)
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        "The input token count (1200000) exceeds the maximum number of tokens allowed (1048576).",
+        "Input validation error: `inputs` must have less than 4096 tokens. Given: 5000",
+        "Input is too long for requested model.",
+        "Range of input length should be [1, 30720]",
+    ],
+)
+def test_a_prompt_that_is_too_long_in_other_words(message: str) -> None:
+    with serving(lambda *_: error(400, message)) as server:
+        assert ask(server)[0].finish_reason is FinishReason.CONTEXT
+
+
+@pytest.mark.parametrize("word", ["model_length", "model_context_window_exceeded"])
+def test_a_finish_reason_may_say_that_the_context_is_full(word: str) -> None:
+    with serving(lambda *_: reply("half", word)) as server:
+        assert ask(server)[0].anomalies == (Anomaly.CONTEXT_FULL,)
 
 
 def test_requests_that_overflow_a_shared_context_are_sent_apart() -> None:

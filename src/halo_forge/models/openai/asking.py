@@ -98,7 +98,7 @@ class Asker:
         client = self._client
         url = f"{client.root if form.api.is_ollamas else client.base}{form.api.value}"
         body = request_body(request, self._settings, form, max_tokens)
-        reader = partial(ReplyReader, request.count, is_chat=form.style is PromptStyle.CHAT)
+        reader = partial(ReplyReader, request.count, max_tokens, is_chat=form.style is PromptStyle.CHAT)
         return await client.request(url, body, f"problem '{request.problem.id}'", reader)
 
     async def _within_context(self, request: GenerationRequest, form: RequestFormat) -> list[Choice]:

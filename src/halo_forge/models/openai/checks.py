@@ -88,6 +88,8 @@ class AnswerChecks:
         return is_cut
 
     def _is_context_full(self, choice: Choice, max_tokens: int) -> bool:
+        if choice.finish is FinishReason.LENGTH and choice.at_end_of_context:
+            return True
         if self.context is None or choice.prompt_tokens is None or choice.n_tokens is None:
             return False
         is_at_end = choice.prompt_tokens + choice.n_tokens >= self.context - _SLACK

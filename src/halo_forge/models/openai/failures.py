@@ -23,6 +23,7 @@ _NO_QUOTA = "insufficient_quota"  # an HTTP 429 that waiting does not resolve
 _CONTEXT = re.compile(
     r"context_length_exceeded|exceed_context_size|context (length|size|window)|prompt is too long|reduce the length"
     r"|max_model_len|maximum model length|kv cache is full|space in the kv cache"
+    r"|input token count .{0,20}exceeds|`inputs` must have less than|input is too long|range of input length"
 )
 _NAMES_A_LENGTH = re.compile(r"prompt|input|messages|context_length_exceeded|\d\d")
 _CONTEXT_LENGTH = re.compile(r"(?:max_model_len=(?:max_total_tokens=)?|maximum context length is )(\d+)")

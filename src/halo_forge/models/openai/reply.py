@@ -29,6 +29,7 @@ _FINISH_REASONS = {
     }.items()
     for word in words.split()
 }
+_END_OF_CONTEXT = ("model_length", "model_context_window_exceeded")  # Mistral, Anthropic
 _NATIVE_FAILURE = re.compile("error|abort|cancel|timeout|insufficient", re.IGNORECASE)
 # A server may have the same reasoning in several of these.
 _REASONING_FIELDS = (
@@ -56,6 +57,7 @@ class Choice:
     reasoning: str | None = None
     model: str | None = None
     provider: str | None = None
+    at_end_of_context: bool = False  # the server says that its context ended the answer
 
 
 @dataclass(slots=True)
@@ -77,10 +79,11 @@ class _Pieces:
 
 
 class ReplyReader:
-    """A `halo_forge.models.openai.http.Reader` for a request for `count` answers."""
+    """A `halo_forge.models.openai.http.Reader` for a request for `count` answers of up to `max_tokens` tokens."""
 
-    def __init__(self, count: int, *, is_chat: bool) -> None:
+    def __init__(self, count: int, max_tokens: int, *, is_chat: bool) -> None:
         self._count = count
+        self._max_tokens = max_tokens
         self._is_chat = is_chat
         self._choices: dict[int, _Pieces] = defaultdict(_Pieces)
         self._usage: dict[str, Any] = {}
@@ -157,14 +160,31 @@ class ReplyReader:
             n_tokens, think_tokens = None if ids is None else len(ids), None
         text, reasoning = "".join(pieces.text), "".join(pieces.reasoning)
         reasoning = reasoning if reasoning.strip() else ""  # templates write empty thinking if it is switched off
+        if pieces.reason is None and self._is_chat:
+            finish = self._unstated_finish(text, n_tokens, has_thought=bool(reasoning or think_tokens))
         if not text.strip() and finish is not FinishReason.FILTERED:
-            if not (text or reasoning or n_tokens) and (n_tokens == 0 or finish is FinishReason.UNKNOWN):
+            # A completion may end at once, or after a line break. A chat model always writes something.
+            is_lost = self._is_chat and finish is not FinishReason.LENGTH
+            is_lost = is_lost or (not text and (n_tokens == 0 or finish is FinishReason.UNKNOWN))
+            if is_lost and not (reasoning or n_tokens):
                 raise AnswerFailed("the answer is empty, and no token was generated")
             if reasoning or think_tokens or (finish is FinishReason.LENGTH and self._is_chat and not text):
                 text, reasoning, think_tokens = f"{THINK.start}\n{reasoning}", "", n_tokens  # it may be hidden
         kept = reasoning if reasoning and not thinks(text) else None
         model, provider = _name(self._model), _name(self._provider)
-        return Choice(text, finish, n_tokens, prompt_tokens, ids, think_tokens, kept, model, provider)
+        is_full = pieces.reason in _END_OF_CONTEXT
+        return Choice(text, finish, n_tokens, prompt_tokens, ids, think_tokens, kept, model, provider, is_full)
+
+    def _unstated_finish(self, text: str, n_tokens: int | None, *, has_thought: bool) -> FinishReason:
+        """Why a chat answer without a finish reason ended. Gateways also count the tokens of one that broke off."""
+        if n_tokens is None:
+            return FinishReason.UNKNOWN
+        if n_tokens >= self._max_tokens:
+            return FinishReason.LENGTH
+        _, fence, rest = text.rpartition("```")
+        if (fence and rest[:1].isalpha()) or not (text.strip() or has_thought):
+            raise AnswerFailed("the answer breaks off, and has no finish reason")
+        return FinishReason.UNKNOWN
 
 
 def _tokens(usage: dict[str, Any]) -> tuple[int | None, int | None, int | None]:

@@ -191,7 +191,8 @@ async def _ask(client: ServerClient, model: str, style: PromptStyle) -> str | No
     prompt: JSONObject = {"messages": [{"role": "user", "content": "Hi"}]} if is_chat else {"prompt": "Hi"}
     url = client.base + (Api.CHAT if is_chat else Api.COMPLETIONS).value
     body = {"model": model, "max_tokens": FEW_TOKENS, **prompt}
-    (choice,) = await client.request(url, body, f"model '{model}'", partial(ReplyReader, 1, is_chat=is_chat))
+    reader = partial(ReplyReader, 1, FEW_TOKENS, is_chat=is_chat)
+    (choice,) = await client.request(url, body, f"model '{model}'", reader)
     return choice.model
 
 
