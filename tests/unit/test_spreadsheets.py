@@ -105,12 +105,25 @@ def test_an_output_that_a_spreadsheet_may_have_rewritten_is_a_caveat(tmp_path: P
         ("prompt\n合計を出力\n".encode("shift_jis"), ":2: not UTF-8"),
         ("prompt\ncafé\n".encode() + "café\n".encode("cp1252"), ":3: not UTF-8"),
         (workbook(["prompt", "expected_output"], ["p", datetime.date(2025, 1, 2)]), "row 2: .* has become a date"),
+        (workbook(["prompt", "expected_output"], ["p", "=== 1 ==="]), "row 2: .* is a formula without a value"),
     ],
-    ids=range(7),
+    ids=range(8),
 )
 def test_what_is_ambiguous_is_named(tmp_path: Path, content: bytes | str, message: str) -> None:
     with pytest.raises(ProblemFileError, match=message):
         load(tmp_path, "p.csv", content)
+
+
+@pytest.mark.parametrize("cell", ["#NAME?", "#DIV/0!", "Err:509", '="007"'])
+def test_what_a_formula_left_behind_is_a_caveat(tmp_path: Path, cell: str) -> None:
+    loaded = load(tmp_path, "p.csv", f"prompt,expected_output\np,{cell}\nq,#1\n")
+    assert [(caveat.kind, caveat.problems) for caveat in loaded.caveats] == [("changed_cell", 1)]
+
+
+def test_a_percentage_is_read_as_it_is_shown(tmp_path: Path) -> None:
+    rows: list[list[Any]] = [["prompt", "expected_output", "notes"], ["p", 0.5, "=1+1"], ["q", 0.125]]
+    loaded = load(tmp_path, "p.xlsx", workbook(*rows, formats={"B2": "0%", "B3": "0.00%"}))
+    assert [problem.cases for problem in loaded.problems] == [(Case("", "50%"),), (Case("", "12.50%"),)]
 
 
 def test_samples_in_a_spreadsheet(tmp_path: Path) -> None:

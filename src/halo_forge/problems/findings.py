@@ -32,6 +32,8 @@ _CONTENT = r"( (case|code|list|data|suite|script|files?|text|outputs?|results?|a
 _LIKE_TESTS = re.compile(f"{_ABOUT}({_TESTS}){_CONTENT}")
 _LIKE_INPUT = re.compile(f"{_ABOUT}({_INPUT}){_CONTENT}")
 _REFORMATTED = re.compile(r"-?[0-9]([.,][0-9]+)?E[+-][0-9]{2,3}|TRUE|FALSE")
+# What is left of a text that begins with "=", "+" or "-", and the formula with which exports protect 007.
+_FORMULA = re.compile(r'#(NAME\?|VALUE!|REF!|DIV/0!|NUM!|N/A|ERROR!)|Err:5[0-9]{2}|="[^"]*"')
 _DECIMAL_COMMA = re.compile(r"-?[0-9]+,[0-9]+")
 
 
@@ -144,4 +146,8 @@ def _changed_cells(record: Record) -> Iterator[Finding]:
         text = record.data.get(key, "")
         if _REFORMATTED.fullmatch(text) or (record.has_decimal_commas and _DECIMAL_COMMA.fullmatch(text)):
             what = f"a value in {key!r} as spreadsheets rewrite them (2,5 for 2.5, 1E+12, TRUE), which is used as it is"
-            yield Finding("changed_cell", what, "if that was not meant, format the column as text and type it again")
+        elif _FORMULA.fullmatch(text):
+            what = f'a formula or its error in {key!r} (="007", #NAME?), which is used as text'
+        else:
+            continue
+        yield Finding("changed_cell", what, "if that was not meant, format the column as text and type it again")

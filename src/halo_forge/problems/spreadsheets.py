@@ -51,6 +51,10 @@ class _Date(str):
     """The text of a cell that a spreadsheet holds as a date or a time."""
 
 
+class _Formula(str):
+    """A formula whose value a workbook does not hold. Programs that write workbooks do not compute them."""
+
+
 def has_header(lines: Sequence[bytes], source: Source) -> bool:
     """Whether the first lines of a file are those of a CSV file whose header has the reader's keys."""
     head = [line for raw in lines for line in raw.decode("utf-8", "replace").splitlines(keepends=True)]
@@ -136,18 +140,24 @@ def _sheets(content: bytes) -> dict[str, list[Cells]]:
             raise ValueError(f"it holds more than {_MAX_WORKBOOK_BYTES // 1024**2} MB")
     sheets: dict[str, list[Cells]] = {}
     with warnings.catch_warnings(action="ignore"):  # about styles and extensions that openpyxl does not know
-        for sheet in openpyxl.load_workbook(io.BytesIO(content), read_only=True, data_only=True).worksheets:
+        shown = openpyxl.load_workbook(io.BytesIO(content), read_only=True, data_only=True)
+        typed = openpyxl.load_workbook(io.BytesIO(content), read_only=True)
+        for sheet, formulas in zip(shown.worksheets, typed.worksheets, strict=True):
             if sheet.sheet_state == "visible":
                 sheet.reset_dimensions()  # many programs state them wrongly
-                sheets[sheet.title] = [[_text(cell) for cell in row] for row in sheet.iter_rows()]
+                formulas.reset_dimensions()
+                rows = zip(sheet.iter_rows(), formulas.iter_rows(values_only=True), strict=True)
+                sheets[sheet.title] = [list(map(_text, cells, entries)) for cells, entries in rows]
     return sheets
 
 
-def _text(cell: Any) -> str:
-    """A cell of a workbook as it is shown."""
+def _text(cell: Any, entry: object) -> str:
+    """A cell of a workbook as it is shown. `entry` is what was typed into it."""
     from openpyxl.utils.escape import unescape
 
     match cell.value:
+        case None if entry is not None and cell.data_type == "n":  # a computed empty text has another type
+            return _Formula(getattr(entry, "text", entry))
         case None:
             return ""
         case bool(value):
@@ -155,6 +165,8 @@ def _text(cell: Any) -> str:
         case int(value) | float(value):
             if digits := re.fullmatch(r"(0+)(?:\.(0+))?", cell.number_format):  # 007 and 2.50
                 return f"{value:0{len(digits[0])}.{len(digits[2] or '')}f}"
+            if percent := re.fullmatch(r"0(?:\.(0+))?%", cell.number_format):  # what typing 50% leaves
+                return f"{value:.{len(percent[1] or '')}%}"
             return str(int(value)) if value == int(value) and abs(value) < 1e15 else f"{value:.15G}"
         case date() | time() | timedelta():
             return _Date(cell.value)
@@ -201,5 +213,8 @@ def _add(record: Record, name: str, cell: str, source: Source) -> None:
         return
     if name in source.columns and isinstance(cell, _Date) and not name.endswith("date"):
         raise source.bad(f"{name!r} has become a date ({text}); format the column as text and type it again", record)
+    if name in source.columns and isinstance(cell, _Formula):
+        what = f"{name!r} is a formula without a value ({quote(text)}); store it as text, or open and save the workbook"
+        raise source.bad(what, record)
     if record.data.setdefault(name, text) != text and name in source.columns:
         raise source.bad(f"two columns are called {name!r}, and they differ; remove or rename one", record)
