@@ -93,6 +93,25 @@ def test_problems_without_tests_are_named_only_among_others_that_have_some() -> 
     assert kinds(result(all_right(), bare)) == []
 
 
+@pytest.mark.parametrize(
+    ("tests", "is_idle"),
+    [
+        ("f(1) == 2", True),
+        ("assert f(0) == 1\ndef test_b():\n    f(1) == 2", True),
+        ("assert (f(1) == 2, 'message')", True),
+        ("print(f(1) == 2)\nprint(f(2) == 3)", True),
+        ("assert (f(1), f(2)) == (2, 3)", False),
+        ("assert (\n    f(1) == 2\n), 'message'", False),
+        ("print(f(1) == 2)\nassert f(1) == 2", False),
+        ("with pytest.raises(TypeError):\n    f(1) == 2", False),
+        ("assert (f(1) ==", False),
+    ],
+)
+def test_a_test_that_cannot_fail_is_named(tests: str, is_idle: bool) -> None:
+    problems = [*PROBLEMS[:9], Problem("p9", "p", Language.PYTHON, tests=tests)]
+    assert kinds(result(all_right(), problems)) == ([("idle_tests", 1, 2)] if is_idle else [])
+
+
 def test_the_same_text_for_every_sample_is_suspect_only_where_samples_should_differ() -> None:
     same = all_right(text="int main() {}")
     assert kinds(result(same)) == [("identical_samples", 10, 20)]

@@ -13,6 +13,7 @@ from halo_forge.errors import quote
 from halo_forge.languages import Language
 from halo_forge.problems.base import ProblemSet
 from halo_forge.result import Result
+from halo_forge.results.idle_tests import has_idle_test
 from halo_forge.results.symptoms import Affected, Symptoms, most_first
 from halo_forge.types import Anomaly, Caveat, Problem, TestStyle
 from halo_forge.verifiers.languages.csharp import compares_references
@@ -96,6 +97,15 @@ def _no_tests(run: _Run) -> Iterator[Caveat]:
             f"({_ids([problem.id for problem in bare])}), so every answer that compiles passes there"
         )
         yield run.on_problems("no_tests", bare, what, "add tests, or choose the other problems with --only")
+
+
+def _idle_tests(run: _Run) -> Iterator[Caveat]:
+    if idle := [p for p in run.problems if p.language is Language.PYTHON and has_idle_test(p.tests or "")]:
+        what = (
+            f"{len(idle)} of {_count(len(run.problems), 'problem')} {'has' if len(idle) == 1 else 'have'} a test that "
+            f"cannot fail ({_ids([problem.id for problem in idle])}): a comparison without assert, or assert (…, …)"
+        )
+        yield run.on_problems("idle_tests", idle, what, "write it as: assert f(1) == 2, 'message'")
 
 
 def _in_process(run: _Run) -> Iterator[Caveat]:
@@ -270,6 +280,7 @@ _KINDS: tuple[Callable[[_Run], Iterator[Caveat]], ...] = (
     _other_model,
     _several_models,
     _no_tests,
+    _idle_tests,
     _in_process,
     _needs_one_process,
     _prompt_too_long,
