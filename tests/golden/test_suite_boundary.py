@@ -280,6 +280,14 @@ def test_a_pass_in_one_process_needs_a_report_of_all_tests(judges: Judges, code:
     assert found.outcome in FAILURES, found.detail
 
 
+@pytest.mark.parametrize("in_process", [True, False])
+@pytest.mark.parametrize("skips", ["n", "True"])
+def test_tests_that_skip_some_do_not_let_the_solution_skip_others(judges: Judges, skips: str, in_process: bool) -> None:
+    tests = THREE_TESTS + "    @unittest.skip('later')\n    def test_later(self): assert False\n"
+    code = f"import unittest\ndef f(n):\n    if {skips}: raise unittest.SkipTest\n    return n"
+    assert verdict(judges, code, tests, in_process=in_process).outcome in FAILURES
+
+
 THREE_TESTS = "import unittest\nclass Tests(unittest.TestCase):\n" + "".join(
     f"    def test_{n}(self): assert f({n}) == {n}\n" for n in range(3)
 )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import unittest
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
@@ -68,7 +69,12 @@ class _Result(unittest.TestResult):
             self.addError(subtest, err)
 
     def addSkip(self, test: unittest.TestCase, reason: str) -> None:
-        self._fails |= self._record.skip(_name(test))
+        error = sys.exc_info()[1]
+        if error is not None and self._record.tester.is_from_solution(error):  # also where the tests skip some
+            self._fails = True
+            self._record.fail_with("wrong_answer", f"{_name(test)}: the solution skipped it")
+        else:
+            self._fails |= self._record.skip(_name(test))
         self._counts = self._counts and isinstance(test, _SUBTEST)
 
     def addExpectedFailure(self, test: unittest.TestCase, err: ErrorInfo) -> None:
