@@ -106,6 +106,24 @@ def test_markers_and_fences_around_the_answer_are_dropped(text: str) -> None:
     assert extract_code(text, "python", "span") == RIGHT
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"```python\n{RIGHT.rstrip()}```\nThat is all.",
+        f"```python\n{DRAFT.rstrip()}```\nBetter:\n```python\n{RIGHT.rstrip()}```\nThat is all.",
+        f"[BEGIN]\n '{RIGHT.rstrip()}' \n[DONE]",
+        fenced(RIGHT) + "\nYou gave me:\n" + fenced("def span(xs):\n    raise NotImplementedError('to do')\n"),
+    ],
+)
+def test_glued_fences_quotes_and_stubs_do_not_spoil_the_answer(text: str) -> None:
+    assert extract_code(text, "python", "span") in (RIGHT, RIGHT.rstrip())
+
+
+@pytest.mark.parametrize("line", ["# ends with ```", 'doc = """a ```\n"""'])
+def test_a_fence_at_the_end_of_a_comment_or_in_a_string_closes_nothing(line: str) -> None:
+    assert extract_code(f"```python\n{line}\n{RIGHT}", "python", "span") == f"{line}\n{RIGHT}"
+
+
 def test_nothing_after_an_empty_turn_is_the_answer() -> None:
     assert extract_code(f"<|im_end|>\n<|im_start|>user\n{RIGHT}", "python", "span") is None
 

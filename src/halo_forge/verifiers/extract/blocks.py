@@ -8,7 +8,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from halo_forge.languages import NAMES, Language
-from halo_forge.verifiers.extract.literals import open_literal
+from halo_forge.verifiers.extract.literals import literal_at, open_literal
 from halo_forge.verifiers.extract.syntax import PROSE, START, TEXT_TAGS, WEAK
 
 _MAX_FENCES = 20_000  # limits memory use on absurd input
@@ -19,6 +19,8 @@ _QUOTED_FENCE = re.compile(r"^ {0,3}> ?(?:`{3}|~{3})", re.M)
 _WRAPPED = re.compile(
     r"\s*+(?:`(?P<line>[^`\n]++)`\s*|<(?P<tag>answer|solution|response|code)>(?P<text>.*)</(?P=tag)>\s*)", re.S
 )
+# The examples of OpenCompass's prompt for MBPP have quotes around each program, and models copy that.
+_QUOTED_PROGRAM = re.compile(r"\s*+'((?:def|import|from|class) .*)'\s*", re.S)
 _LIST_ITEM = re.compile(r"[ \t]*(?:[-*+]|\d{1,3}[.)])[ \t]+")
 
 
@@ -39,11 +41,13 @@ def strip_blank_lines(code: str) -> str:
 
 
 def unwrap(text: str) -> str:
-    """The text without anything that encloses all of it: a tag, inline backticks, or markdown quote marks."""
+    """The text without anything that encloses all of it: a tag, inline backticks, quotes or markdown quote marks."""
     if _QUOTED_FENCE.search(text):
         text = re.sub(r"^ {0,3}> ?", "", text, flags=re.M)
     if whole := _WRAPPED.fullmatch(text):
         text = whole["line"] or whole["text"]
+    elif quoted := _QUOTED_PROGRAM.fullmatch(text):
+        text = quoted[1]
     return text
 
 
@@ -83,7 +87,10 @@ def parse_blocks(text: str, language: Language) -> tuple[list[Block], str]:
         scanned_as = tag if isinstance(tag, Language) else language
         end = _closing_fence(text, fences, i, scanned_as)
         closed = True
-        if end is None:
+        if (glued := _glued_fence(text, fences, i, end, scanned_as)) is not None:
+            body = first_line + text[fence.end() : fences[glued].start("mark")]
+            position, i = fences[glued].end(), glued + 1
+        elif end is None:
             body = first_line + text[fence.end() :]
             closed = body.rstrip().endswith((fence["mark"][:3], "\n``"))  # at the end of a line of code, or too short
             if closed:
@@ -163,6 +170,16 @@ def _closing_fence(text: str, fences: list[_Fence], i: int, language: Language) 
     if len(mark) > 3 and (end is None or _has_known_tag(fences[end])):
         return _end_of_block(text, fences, i, start, language, mark[:3])
     return end
+
+
+def _glued_fence(text: str, fences: list[_Fence], i: int, end: int | None, language: Language) -> int | None:
+    """``i``, if that fence ends a line of code and closes its block, which no fence on a line of its own does."""
+    if i >= len(fences) or i == end or (end is not None and not _has_known_tag(fences[end])):
+        return None
+    fence = fences[i]
+    if fence["mark"] != fences[i - 1]["mark"] or fence["info"].strip() or not fence["prefix"].strip():
+        return None
+    return None if literal_at(text, fences[i - 1].end(), fence.start("mark"), language) else i
 
 
 def _end_of_block(text: str, fences: list[_Fence], i: int, start: int, language: Language, mark: str) -> int | None:

@@ -30,7 +30,9 @@ _DIFF = re.compile(r"^@@ |^-[^\n]*\n\+", re.M)
 _RUNS_SCRIPT = re.compile(r"(?:^|[|;&(])[ \t]*(?:(?:bash|sh|source|time|\.)[ \t]+)?(?:\./\S|[\w./-]+\.sh\b)", re.M)
 # Three dots in place of omitted code: in a comment, or on a separate line that is not the whole body of a declaration.
 _OMISSION = re.compile(r"^[ \t]*+(?:#|//|/\*)[ \t]*(?:\.{3}|\u2026)|[^:\s][ \t]*\n\s*(?:\.{3}[ \t]*$|\u2026)", re.M)
-_EMPTY_FUNCTION = r"\b{}[ \t]*\([^\n{{]{{0,300}}(?::[ \t]*\n\s*(?:\.{{3}}|pass\b)?|\{{)[\s}}]*\Z"
+_EMPTY_FUNCTION = (
+    r"\b{}[ \t]*\([^\n{{]{{0,300}}(?::[ \t]*\n\s*(?:\.{{3}}|pass\b|raise NotImplementedError[^\n]*+)?|\{{)[\s}}]*\Z"
+)
 _BODY = re.compile(r"\A[ \t]+\S|^(?:return|yield)\b", re.M)
 _MAX_CANDIDATES = 20  # limits the time, because each try compares a block with all earlier ones
 _MAX_TESTS = 100_000  # characters that are searched for the tested names; longer tests only have more data
