@@ -113,9 +113,12 @@ def test_judge_and_serve(row: str) -> None:
 @pytest.mark.parametrize("row", THREE_ROWS)
 def test_a_ray_node(row: str) -> None:
     pytest.importorskip("ray", reason="needs the extra cluster")
+    # By default Ray looks for a route to the internet, and asks cloud providers' metadata services where it runs.
     start = (
         f"export PATH={Path(sys.executable).parent}:$PATH RAY_AUTH_TOKEN=test RAY_worker_niceness=0\n"
-        "ray start --head --port=6399 --node-ip-address=127.0.0.1 --num-cpus=1 --include-dashboard=false "
+        "export RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER=0\n"
+        "echo 'max_workers: 0' >/tmp/ray_bootstrap_config.yaml\n"
+        "HOME=/tmp ray start --head --port=6399 --node-ip-address=127.0.0.1 --num-cpus=1 --include-dashboard=false "
         "--object-store-memory=100000000 --disable-usage-stats >&2"
     )
     done = score(row, "--cluster", "127.0.0.1:6399", before=start)

@@ -48,7 +48,9 @@ class FileCalls:
     def _find(self, caller: Caller, at: int, address: int, flags: int = 0) -> Node:
         path = caller.string(address) if address else b""
         if not path and flags & _EMPTY_PATH:
-            return self._view.descriptor(caller, signed(at))
+            if signed(at) != AT_FDCWD:
+                return self._view.descriptor(caller, signed(at))
+            path = b"."  # the working directory may lie outside the view
         return self._view.find(caller, signed(at), path, follow=not flags & _NOFOLLOW)
 
     def _to_change(self, caller: Caller, at: int, address: int, flags: int = _NOFOLLOW) -> Node:

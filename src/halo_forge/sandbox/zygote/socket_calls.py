@@ -37,7 +37,7 @@ class SocketCalls:
 
     def __init__(self, view: View) -> None:
         self._view = view
-        self._address = b"\x7f" + (0x80 | os.urandom(1)[0] >> 1).to_bytes(1, "big") + os.urandom(1) + b"\x01"
+        self._address = bytes((127, *(1 + byte % 254 for byte in os.urandom(3))))
         self._prefix = b"\0%s/" % os.urandom(6).hex().encode()  # of abstract names
 
     def socket(self, caller: Caller, family: int, kind: int, protocol: int, *_: int) -> int:
