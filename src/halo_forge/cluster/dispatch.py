@@ -55,8 +55,8 @@ class RemoteJudge(Protocol):
     def processors(self) -> int:
         """How many samples it judges at the same time."""
 
-    def open(self) -> None:
-        """Get ready.
+    def open(self) -> str:
+        """Get ready. Returns the tier of its sandbox.
 
         Raises:
             HaloForgeError: this machine must not judge; the message says why, to follow its name.
@@ -105,6 +105,7 @@ class ClusterVerifier:
 
     Attributes:
         by_program: see `halo_forge.verifiers.registry.judges_by_program`.
+        tiers: those of the sandboxes of its judges.
     """
 
     def __init__(
@@ -117,6 +118,7 @@ class ClusterVerifier:
         self.name = inner.name
         self.languages = inner.languages
         self.by_program = judges_by_program(inner)
+        self.tiers: set[str] = set()
         self._tools = tools
         self._cluster = cluster
         self._cancel = cancel
@@ -253,7 +255,7 @@ class ClusterVerifier:
     def _open_judge(self, judge: RemoteJudge) -> bool:
         """Whether the judge got ready. Unless its machine must not judge, another one is started for it later."""
         try:
-            judge.open()
+            self.tiers.add(judge.open())
         except HaloForgeError as error:
             self._warn(judge, f"is left out: {error}")
             return False

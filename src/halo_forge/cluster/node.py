@@ -79,7 +79,7 @@ def installed_version() -> str:
 class NodeJudge:
     """Judges batches of samples. The methods are called from outside, several at a time."""
 
-    def open(self, settings: JudgeSettings, problems: Mapping[str, Problem], threads: int) -> Installation:
+    def open(self, settings: JudgeSettings, problems: Mapping[str, Problem], threads: int) -> tuple[Installation, Tier]:
         """Open the sandbox and the verifier, and return what they are.
 
         Raises:
@@ -92,7 +92,8 @@ class NodeJudge:
         context = JudgeContext(sandbox, settings.limits, settings.compile_flags, python)
         self._verifier = open_verifier(settings.verifier, context)
         tools = dict(self._verifier.prepare(settings.languages))
-        return Installation(installed_version(), tools, {} if python is None else dict(python.packages or {}))
+        packages = {} if python is None else dict(python.packages or {})
+        return Installation(installed_version(), tools, packages), sandbox.tier
 
     def judge(self, samples: Sequence[Sample]) -> list[Verdict]:
         """A verdict for each sample, in order."""

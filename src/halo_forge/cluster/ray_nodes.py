@@ -132,11 +132,11 @@ class RayJudge:
         }
         self._actor = ray.remote(NodeJudge).options(**options).remote()
 
-    def open(self) -> None:
+    def open(self) -> str:
         """See `halo_forge.cluster.dispatch.RemoteJudge`."""
         try:
             ray.get(self._actor.ping.remote(), timeout=_PLACING_S)
-            there: Installation = ray.get(self._actor.open.remote(*self._opening))
+            there, tier = ray.get(self._actor.open.remote(*self._opening))
         except RayTaskError as error:
             ray.kill(self._actor)
             if isinstance(error.cause, HaloForgeError):
@@ -149,6 +149,7 @@ class RayJudge:
         if (difference := self._here.difference(there)) is not None:
             ray.kill(self._actor)
             raise ToolchainError(difference)
+        return str(tier)
 
     def judge(self, samples: Sequence[Sample]) -> list[Verdict]:
         """See `halo_forge.cluster.dispatch.RemoteJudge`."""

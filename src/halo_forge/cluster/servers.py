@@ -89,7 +89,7 @@ class ServerJudge:
             transport=httpx.HTTPTransport(socket_options=_KEEP_ALIVE),
         )
 
-    def open(self) -> None:
+    def open(self) -> str:
         """See `halo_forge.cluster.dispatch.RemoteJudge`."""
         response = self._post("/tools", {"languages": sorted(self._languages)})
         if response.is_error:
@@ -98,6 +98,7 @@ class ServerJudge:
         if (difference := self._here.difference(Installation(**about["installation"]))) is not None:
             raise self._refused(difference)
         self.processors = about["workers"]
+        return str(about["sandbox"])
 
     def judge(self, samples: Sequence[Sample]) -> list[Verdict]:
         """See `halo_forge.cluster.dispatch.RemoteJudge`."""

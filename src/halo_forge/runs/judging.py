@@ -18,6 +18,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.runs.counts import Counts, reporting
 from halo_forge.runs.events import Listener, Note
+from halo_forge.runs.identity import with_tiers
 from halo_forge.runs.pipeline import Pipeline
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.sandbox.base import named_tier
@@ -77,12 +78,13 @@ class Judging:
             problems = {**problems, "source": self.problems.source, "revision": self.problems.revision}
         if self.protocol is not None:
             protocol = {"protocol": {**self.protocol.identity(), "changed": self.protocol.changes(identity)}}
+        sandbox = with_tiers(identity["sandbox"], () if self.cluster is None else tuple(self.cluster.tiers))
         return {
             **identity,
             **protocol,
             "problems": problems,
             "k": list(ks),
-            "sandbox": {**identity["sandbox"], "description": self.sandbox.description},
+            "sandbox": {**sandbox, "description": self.sandbox.description},
             "workers": self.workers,
             **({} if self.cluster is None else {"cluster": self.cluster.description()}),
             "halo_forge": __version__,

@@ -209,7 +209,7 @@ class JudgeServer:
         """What this machine judges with, for the same runs."""
         languages = ToolsRequest.model_validate(_json_object(body)).languages
         there = Installation(installed_version(), await self._programs.tools(languages), self._programs.packages)
-        return {"workers": self._workers, "installation": asdict(there)}
+        return {"workers": self._workers, "installation": asdict(there), "sandbox": self._programs.tier}
 
     async def _get_reward(self, body: bytes) -> JSONObject | float:
         asked = RewardRequest.model_validate(_json_object(body))

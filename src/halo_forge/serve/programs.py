@@ -97,7 +97,7 @@ class Programs:
         self._cancel = ThreadCancel()
         self._python = own_interpreter() if python is None else python
         self._sandbox = open_sandbox(cancel=self._cancel)
-        self.notice = self._sandbox.notice
+        self.tier, self.notice = self._sandbox.tier, self._sandbox.notice
         self._context = JudgeContext(self._sandbox, Limits(), python=python)
         self._verifier = open_verifier(AUTO, self._context)
         self._preparing = threading.Lock()
