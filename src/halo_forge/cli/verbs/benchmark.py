@@ -283,7 +283,7 @@ Examples:
   halo-forge benchmark compare results/base.json results/tuned.json
   halo-forge benchmark compare results/ --baseline results/sft.json --k 1,10
   halo-forge benchmark compare results/*.json --format latex
-  halo-forge benchmark compare old.json new.json --require no-worse --margin 3
+  halo-forge benchmark compare a.json b.json --require no-worse --margin 3
 """
 
 
