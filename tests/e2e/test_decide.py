@@ -67,6 +67,12 @@ def test_a_clear_loss_ends_at_the_first_look_and_compare_allows_for_that(ready: 
     assert (ready.directory / "out/poor.samples.jsonl").read_bytes() == before
 
 
+def test_the_folder_keeps_its_baseline_whatever_the_names_are(ready: CommandLine) -> None:
+    gate = ("--require", "no-worse", "--margin", "3")
+    assert decide(ready, "good", "even", "--output", "out", "--greedy", *gate).status == 1
+    assert ready("benchmark", "compare", "out", *gate).status == 1
+
+
 def test_it_gives_up_when_more_samples_cannot_help(ready: CommandLine) -> None:
     answer = decide(ready, "even", "odd", "--limit", "10")
     assert answer.status == 4, answer.err

@@ -219,3 +219,22 @@ def test_ctrl_c_while_the_server_works(halo: CommandLine) -> None:
     assert process.returncode == 130
     assert "stopped: 0 samples judged" in err
     assert "Traceback" not in err
+
+
+def test_model_name_names_the_result_and_the_served_name_identifies_the_run(halo: CommandLine) -> None:
+    with serving(solves, models=("one", "other")) as server:
+        command = ("benchmark", "run", "--prompts", "problems.jsonl", "--samples", "1", "--model-name", "q4")
+        assert halo(*command, "--model", f"{server.url}#one").status == 0
+        assert halo.json("results/q4-problems.json")["run"]["model"]["name"] == "q4"
+        assert "other settings" in halo(*command, "--model", f"{server.url}#other").complaint
+
+
+def test_two_servers_with_one_name_keep_their_samples_in_a_decision(halo: CommandLine) -> None:
+    def fails(number: int, body: Body) -> Act:
+        return Act(answer(body, message={"content": "print('no')"}))
+
+    with serving(solves, models=("tiny",)) as good, serving(fails, models=("tiny",)) as bad:
+        for first, second, points in ((good, bad, "-100.0 pts"), (bad, good, "+100.0 pts")):
+            models = ("--model", f"{first.url}#tiny", "--model", f"{second.url}#tiny")
+            answered = halo("benchmark", "decide", *models, "--prompts", "problems.jsonl", "--greedy")
+            assert points in answered.out, answered.err

@@ -55,11 +55,14 @@ def load_results(sources: Sequence[ResultSource]) -> LoadedResults:
         if isinstance(source, Result):
             loaded.results.append(source)
             continue
-        path = os.fspath(source)
+        path, before = os.fspath(source), len(loaded.results)
         for file in _folder(path) if os.path.isdir(path) else [path]:
             if (real := os.path.realpath(file)) not in seen:
                 seen.add(real)
                 _load(file, loaded)
+        # The folder of a decision keeps its baseline: in the order of the names, a gate could say the opposite.
+        if [result.setting("looks", "role") for result in loaded.results[before:]] == ["candidate", "baseline"]:
+            loaded.results[before:] = reversed(loaded.results[before:])
     return LoadedResults(with_names(loaded.results), loaded.notes)
 
 

@@ -60,10 +60,10 @@ def decide(
     for number, look in enumerate(planned, 1):
         size = f"{pluralise(look.problems, 'problem')}, {pluralise(look.samples, 'sample')} each"
         results = []
-        for side in sides:
+        for role, side in zip(("baseline", "candidate"), sides, strict=True):
             listener(Note(f"look {number} of {len(planned)}, {size}: {side.name}"))
             result = side.result(ids[: look.problems], look.samples)
-            results.append(_with_record(result, question, planned, number))
+            results.append(_with_record(result, role, question, planned, number))
             _check_complete(result, look)
         names = _comparable_problems(results)
         baseline, candidate = (_counts(result, names) for result in results)
@@ -142,9 +142,21 @@ def _names(
         return fetched(find_model(str(one.model), one.engine), listener, cancel).name
 
     found = [name_of(one) for one in given]  # also if they are chosen, because it finds a wrong --model
+    if found[0] == found[1] and _at_server(given[0]) != _at_server(given[1]):
+        # A run knows a server's model only by its name, so with -a and -b the samples of one server would be taken for
+        # those of the server that stands in its place the next time.
+        found = [name + _at_server(one) for name, one in zip(found, given, strict=True)]
     first, second = (safe_name(name) for name in chosen or found)
     is_clash = first == second or Path(DECISION_FILE).stem in (first, second)
     return [f"{first}-a", f"{second}-b"] if is_clash else [first, second]
+
+
+def _at_server(one: Result | RunSpec) -> str:
+    """``-HOST:PORT/PATH`` for a server's model, and nothing for another."""
+    if isinstance(one, Result) or callable(one.model):
+        return ""
+    address = find_model(str(one.model), one.engine).address
+    return "" if address is None else f"-{address.base.partition('://')[2].removesuffix('/v1')}"
 
 
 def _folder(output: str | Path | None, name: str) -> Path:
@@ -179,9 +191,10 @@ def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener:
     return 1 if is_greedy else most
 
 
-def _with_record(result: Result, question: Question, planned: Sequence[Look], number: int) -> Result:
+def _with_record(result: Result, role: str, question: Question, planned: Sequence[Look], number: int) -> Result:
     """Write the rule into a result, so that a later comparison allows for the looks."""
     record = {
+        "role": role,
         "require": None if question.rule is None else question.rule.require.value,
         "margin_points": question.margin_points,
         "planned": [asdict(look) for look in planned],

@@ -98,8 +98,13 @@ class FromModel:
         model = self._model
         sampler = self._open_engine(model) if isinstance(model, ModelSource) else self._open_function(model)
         with contextlib.closing(sampler) as self._sampler:
-            self.output = result_file(self._spec.output, self._chosen.run_name(sampler.info.name))
+            self.output = result_file(self._spec.output, self._chosen.run_name(self._name))
             yield
+
+    @property
+    def _name(self) -> str:
+        """What results call the model. A server's own name for it stays in `settings`: nothing else identifies it."""
+        return self._spec.model_name or self._sampler.info.name
 
     def _open_function(self, function: ModelFunction) -> Sampler:
         unknown = tuple(name for name in ITS_OWN_SETTINGS if name not in self._spec.chosen_sampling())  # if greedy
@@ -169,7 +174,7 @@ class FromModel:
         stored = store.identity["model"]
         return (
             asdict(self._sampler.info)
-            | {"size_bytes": self._size}
+            | {"name": self._name, "size_bytes": self._size}
             | {key: stored[key] for key in identity.GROWING if key in stored}
         )
 
