@@ -100,3 +100,10 @@ def test_what_is_typed_comes_before_the_file_even_if_it_is_the_default(ready: Co
     run = ready.json("x.json")["run"]
     assert (run["samples"], run["sampling"]["seed"], run["verifier"]) == (1, 7, "auto")
     assert "--prompts is missing" in ready("benchmark", "run", "--model", "m").complaint
+
+
+def test_a_function_that_raises_does_not_stop_the_other_models(tmp_path: Path) -> None:
+    models = {"broken": lambda messages: messages[0]["choices"], "mine": lambda messages: RIGHT}
+    measured = hf.suite({"samples": 1, "models": models, "benchmarks": {"adding": PROBLEMS[:1]}}, output=tmp_path)
+    assert measured.failures == {("broken", "adding"): "the model's function raised KeyError('choices')"}
+    assert list(measured.results) == [("mine", "adding")]

@@ -93,3 +93,9 @@ def test_one_run_of_a_suite() -> None:
 def test_a_mistake_names_the_file_and_the_place(text: str, complaint: str) -> None:
     with pytest.raises(UserError, match=rf"^s\.toml: .*{re.escape(complaint)}"):
         suite(text).specs()
+
+
+@pytest.mark.parametrize("content", [{"models": [len]}, {"benchmarks": [[{"prompt": "Write add."}]]}])
+def test_functions_and_lists_of_problems_need_a_name(content: dict[str, object]) -> None:
+    with pytest.raises(UserError, match=re.escape('needs a name; give {"name": ')):
+        read_suite(content)

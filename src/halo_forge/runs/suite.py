@@ -14,7 +14,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.comparison import Leaderboard, leaderboard
-from halo_forge.errors import Cancelled, HaloForgeError, ResultFileError, SuiteFailed
+from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ResultFileError, SuiteFailed
+from halo_forge.models.function import ModelFunction
 from halo_forge.result import Result
 from halo_forge.results import load_results
 from halo_forge.results.beside import joined_evidence
@@ -98,6 +99,8 @@ def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tup
 
     if cancel.is_set():
         raise Cancelled("stopped")
+    if callable(spec.model):
+        spec = spec.model_copy(update={"model": _failing_alone(spec.model)})
     try:
         result = execute_in_child(spec, listen, cancel)
     except Cancelled:
@@ -108,6 +111,18 @@ def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tup
         return None, f"{result.missing} samples are missing"
     failure = f"{result.unscored} samples could not be judged" if result.unscored else None
     return (result if result.total else None), failure
+
+
+def _failing_alone(function: ModelFunction) -> ModelFunction:
+    """`function`, but what it raises is a failure of its cell, like that of any other model."""
+
+    def ask(messages: list[dict[str, str]]) -> str:
+        try:
+            return function(messages)
+        except Exception as error:
+            raise EngineError(f"the model's function raised {error!r}") from error
+
+    return ask
 
 
 def _table(results: Mapping[tuple[str, str], Result], specs: list[RunSpec]) -> Leaderboard:

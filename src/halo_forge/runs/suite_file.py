@@ -216,6 +216,9 @@ def _name_of(entry: Mapping[str, Any], key: str) -> str:
     value = entry[key]
     if key == "model" and "model_name" in entry:
         return str(entry["model_name"])
+    if callable(value) or isinstance(value, list):
+        kind = "a function" if callable(value) else "a list"
+        raise UserError(f'{kind} needs a name; give {{"name": "…", "{key}": …}}')
     if not isinstance(value, str):
         raise UserError(f'{key} is no text; put it in quotes, or add name = "…"')
     if "://" in value:  # a server: the name of its model, or else its host, without credentials
