@@ -35,6 +35,7 @@ Prompts = PathLike | Iterable[Mapping[str, Any]]
 Contender = PathLike | ModelFunction | Result
 _Returned = TypeVar("_Returned")
 _Keywords = ParamSpec("_Keywords")
+_SAME_CALL = "make the same call"
 
 
 class _Run(Protocol[_Keywords]):
@@ -114,11 +115,13 @@ def run(model: PathLike | ModelFunction, prompts: Prompts, **settings: Any) -> R
     Raises:
         UserError: a mistake in the arguments or their files.
     """
+    again = _SAME_CALL
     if callable(model) and settings.get("model_name") is None:
         # Nothing shows whether it is the function of an earlier call, so it must not get that one's samples.
         name = getattr(model, "__name__", type(model).__name__).strip("<>")
         settings["model_name"] = f"{name}-{secrets.token_hex(3)}"
-    return _execute(model=model, prompts=prompts, **settings)
+        again = f"make the call with model_name={settings['model_name']!r}"
+    return _execute(again, model=model, prompts=prompts, **settings)
 
 
 @_like_score(ScoreSettings)
@@ -127,7 +130,9 @@ def score(samples: PathLike, prompts: Prompts, **settings: Any) -> Result:
 
     The keywords are the options of ``halo-forge benchmark score``. See `run` for the rest.
     """
-    return _execute(samples_file=samples, prompts=prompts, **settings)
+    if not isinstance(samples, str | os.PathLike):
+        raise UserError(f"samples is a {type(samples).__name__}; give a file or a folder of samples")
+    return _execute(_SAME_CALL, samples_file=samples, prompts=prompts, **settings)
 
 
 def compare(
@@ -208,20 +213,21 @@ def suite(
         return run_suite(read, listener, threading.Event(), fresh=fresh, rejudge=rejudge)
 
 
-def _execute(**fields: Any) -> Result:
-    with _errors_about_keywords(), _listening() as listener:
+def _execute(again: str, /, **fields: Any) -> Result:
+    with _errors_about_keywords(), _listening(again) as listener:
         spec = RunSpec(**{name: value for name, value in fields.items() if value is not None})
         return execute_in_child(spec, listener, threading.Event())
 
 
 @contextmanager
-def _listening() -> Iterator[Listener]:
+def _listening(again: str = _SAME_CALL) -> Iterator[Listener]:
+    """Show events in the words of Python. `again` is how to resume the work."""
     with open_display() as display:
 
         def listen(event: Event) -> None:
             match event:
                 case Note(text, alarming):
-                    display(Note(_about_keywords(text), alarming))
+                    display(Note(_about_keywords(text).replace("run the same command", again), alarming))
                 case Finished(result):  # the caller may never print more of it than a number
                     for caveat in caveats_of(result):
                         listen(Note(f"WARNING: {caveat}", alarming=True))

@@ -182,12 +182,31 @@ def is_running(process: psutil.Process) -> bool:
         (MODEL, ["Write add."], {}, "prompts: item 1 is a str"),
         (MODEL, [PROBLEMS[0], {"id": "x"}], {}, "item 2"),
         (str, PROBLEMS, {"temperature": 0.2}, "temperature cannot be applied to a model that is a function"),
+        (asyncio.sleep, PROBLEMS, {}, "the model's function is async"),
         (len, PROBLEMS, {}, "the model's function returned a value of type int"),
     ],
 )
 def test_a_mistake_names_its_keyword(model: Any, prompts: Any, settings: dict[str, Any], complaint: str) -> None:
     with pytest.raises(hf.UserError, match=re.escape(complaint)):
         hf.run(model, prompts, **settings)
+
+
+def test_mistakes_in_the_arguments_of_score_and_compare() -> None:
+    wrong: Any = [{"task_id": "p0", "completion": RIGHT}]
+    with pytest.raises(hf.UserError, match="samples is a list; give a file"):
+        hf.score(wrong, PROBLEMS)
+    wrong = "3"
+    with pytest.raises(hf.UserError, match="margin '3' is no number"):
+        hf.compare("a.json", "b.json", require="no-worse", margin=wrong)
+
+
+def test_a_stopped_function_without_a_name_is_told_the_one_that_resumes_it(capsys: pytest.CaptureFixture[str]) -> None:
+    answers = [RIGHT]
+    with pytest.raises(IndexError):
+        hf.run(lambda messages: answers.pop(), PROBLEMS[:2], samples=1)
+    (name,) = re.findall(r"make the call with model_name='(.+?)'", capsys.readouterr().err)
+    answers.append(RIGHT)  # enough for the missing sample only
+    assert hf.run(lambda messages: answers.pop(), PROBLEMS[:2], samples=1, model_name=name).passed == 2
 
 
 CELLS = [

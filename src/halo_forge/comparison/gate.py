@@ -10,6 +10,7 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from numbers import Real
 
 from halo_forge.errors import UserError, quote
 
@@ -35,6 +36,10 @@ class GateOutcome(StrEnum):
         return {GateOutcome.PASSED: 0, GateOutcome.FAILED: 1, GateOutcome.UNDECIDED: 4}[self]
 
 
+def _is_number(value: object) -> bool:
+    return isinstance(value, Real) and not isinstance(value, bool)
+
+
 @dataclass(frozen=True, slots=True)
 class Rule:
     """A requirement with its margin, in percentage points."""
@@ -52,6 +57,8 @@ class Rule:
             return None
         if require not in tuple(Requirement):
             raise UserError(f"--require {quote(str(require))} is not known; choose one of {names}")
+        if margin is not None and not _is_number(margin):
+            raise UserError(f"--margin {margin!r} is no number; give percentage points, such as 3")
         if margin is not None and not 0 <= margin < 100:
             raise UserError(f"--margin {margin:g} is out of range; give percentage points from 0 to below 100")
         if (require == Requirement.NO_WORSE and margin is None) or (require == Requirement.EQUIVALENT and not margin):

@@ -9,6 +9,7 @@ Nothing is opened here, so whether a file or a model exists is found out by `hal
 
 from __future__ import annotations
 
+import inspect
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import fields, replace
@@ -233,6 +234,8 @@ class RunSpec(RunSettings):
         return self
 
     def _check_function(self) -> None:
+        if inspect.iscoroutinefunction(self.model):
+            raise UserError("the model's function is async; give a plain one that returns the answer's text")
         of_engines = ("protocol", "sampling", "engine", "engine_option", "concurrency", *self._given_sampling())
         for name in self.given():
             if name in of_engines and name != "system_prompt":
