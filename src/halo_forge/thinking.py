@@ -9,6 +9,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+_LEAST_ADVISED = 8192  # tokens
+
 
 @dataclass(frozen=True, slots=True)
 class Marks:
@@ -101,3 +103,8 @@ def thinks(text: str) -> bool:
 def is_thinking_still(text: str) -> bool:
     """Whether a text begins with thinking that has not ended."""
     return answer_start(text) is None
+
+
+def advised_budget(used_up: int) -> int:
+    """The ``--think-budget`` to try after thinking has used up this many tokens. Each try is a whole run."""
+    return max(_LEAST_ADVISED, 2 * used_up)

@@ -51,7 +51,7 @@ def test_thinking_that_was_cut_gets_more_room(halo: CommandLine) -> None:
     commands = hints(halo(*RUN, "--samples", "1", "--k", "1", "--output", "x.json"))
     assert list(commands) == ["let it think longer", "look at every sample"]
     assert halo.shell(commands["let it think longer"]).status == 0
-    assert halo.json("x-think-1024.json")["run"]["sampling"]["think_budget"] == 1024
+    assert halo.json("x-think-8192.json")["run"]["sampling"]["think_budget"] == 8192
 
 
 def test_the_demo_leads_to_a_real_benchmark(halo: CommandLine) -> None:

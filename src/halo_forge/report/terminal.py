@@ -12,6 +12,7 @@ from rich.text import Text
 from halo_forge.optional_metrics import Metric
 from halo_forge.result import Cost, Hardware, Result
 from halo_forge.results.caveats import caveats_of
+from halo_forge.thinking import advised_budget
 from halo_forge.types import Estimate, Outcome
 
 OUTCOME_MEANINGS = {
@@ -59,7 +60,7 @@ def next_steps(
     if sampling is not None:  # otherwise the samples came from a file
         limit, budget = sampling["max_tokens"], sampling.get("think_budget")
         if tokens.thinking_cut:
-            more = 2 * (limit if budget is None else budget)
+            more = advised_budget(limit + (budget or 0))
             options = {"--think-budget": str(more), "--output": _beside(result_file, f"think-{more}")}
             yield f"let it think longer: {tokens.thinking_cut} of {judged} samples got to no answer", again(options)
         if (cut := tokens.truncated - tokens.thinking_cut) > _MANY_CUT * judged:

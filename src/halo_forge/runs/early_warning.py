@@ -6,12 +6,11 @@ from collections.abc import Callable, Iterator
 
 from halo_forge.models.base import SamplingSettings
 from halo_forge.runs.events import Listener, Note
-from halo_forge.thinking import is_thinking_still
+from halo_forge.thinking import advised_budget, is_thinking_still
 from halo_forge.types import FinishReason, Sample
 
 _ENOUGH = 4  # samples without an answer
 _SHARE = 0.25  # of the samples so far
-_LEAST_ADVISED = 8192  # tokens
 
 
 def warning_of_cut_thinking(
@@ -22,7 +21,7 @@ def warning_of_cut_thinking(
     for seen, sample in enumerate(samples, 1):
         cut += _is_cut_thinking(sample)
         if cut >= max(_ENOUGH, _SHARE * seen):
-            budget = max(_LEAST_ADVISED, 2 * settings.max_total_tokens)
+            budget = advised_budget(settings.max_total_tokens)
             text = (
                 f"{cut} of the first {seen} samples used up their {settings.max_total_tokens} tokens while thinking, "
                 f"and count as failures; stop with Ctrl-C, and add --think-budget {budget} --fresh"
