@@ -22,6 +22,7 @@ Counts = list[tuple[int, int]]
 def gated(new: Counts, base: Counts, require: str = "no-worse", margin: float | None = 3) -> Candidate:
     gate = compare([result("base", base), result("new", new)], require=require, margin=margin).gate
     assert gate is not None
+    assert bool(gate) is gate.passed
     return gate.candidates[0]
 
 

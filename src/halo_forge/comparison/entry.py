@@ -119,7 +119,7 @@ def leaderboard(
                 for model in models
                 if model != base and not {base, model} <= {*present}
             ]
-            comparison = replace(comparison, gate=Gate(rule, (*(gate.candidates if gate else ()), *untested)))
+            comparison = replace(comparison, gate=Gate(rule, (*(() if gate is None else gate.candidates), *untested)))
         benchmarks[name] = comparison
     return Leaderboard(tuple(ks), base, tuple(models), benchmarks, _remarks_on(columns), tuple(forced))
 

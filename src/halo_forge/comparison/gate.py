@@ -130,3 +130,7 @@ class Gate:
     def passed(self) -> bool:
         """Whether the requirement is shown for every model."""
         return self.outcome is GateOutcome.PASSED
+
+    def __bool__(self) -> bool:
+        """`passed`, so that ``if comparison.gate:`` lets nothing through that failed."""
+        return self.passed
