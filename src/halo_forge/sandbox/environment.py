@@ -30,6 +30,7 @@ PATH = "/usr/local/bin:/usr/bin:/bin"
 """The directories that are searched for commands."""
 MEBIBYTE = 1024 * 1024
 _MAX_OPEN_FILES = 256
+_BACKSTOP = 1.5  # the kernel enforces the CPU limit by ticks, which on a busy machine add up to more than was used
 _CHUNK = 65536
 _SIGNALS = range(129, 129 + signal.SIGRTMAX)  # bwrap, like a shell, reports "killed by signal N" as 128 + N
 _RESOURCES = ("as", "core", "cpu", "data", "fsize", "memlock", "nofile", "nproc", "stack")
@@ -132,14 +133,14 @@ def pipe(close_reader: contextlib.ExitStack, close_writer: contextlib.ExitStack)
 def rlimits(limits: ResourceLimits, processes: int) -> tuple[tuple[str, int, int], ...]:
     """The rlimits of each process, as name, soft and hard limit. None exceeds the hard limit of halo-forge itself.
 
-    The CPU limit is a backstop, about a second above the limit of the whole tree. The limits on address space and data
-    segment count reserved memory. If `ResourceLimits.address_space` is off, the address space is not limited, and the
+    The CPU limit is a backstop, well above the limit of the whole tree. The limits on address space and data segment
+    count reserved memory. If `ResourceLimits.address_space` is off, the address space is not limited, and the
     data limit leaves room for the stacks of the maximum number of threads.
 
     Args:
         processes: how many processes and threads the program's user may have. The kernel counts all of that user's.
     """
-    cpu = int(limits.cpu_s) + 1
+    cpu = int(_BACKSTOP * limits.cpu_s) + 1
     memory = limits.memory_mb * MEBIBYTE
     stack = limits.stack_mb * MEBIBYTE
     wanted = {"fsize": limits.file_mb * MEBIBYTE, "nproc": processes}
