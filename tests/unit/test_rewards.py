@@ -289,3 +289,10 @@ def test_an_answer_without_a_verdict_can_be_given_a_reward() -> None:
     samples = [sample(RIGHT), sample(RIGHT, UNUSABLE)]
     assert asyncio.run(custom_rm(None, samples, no_verdict=0)) == [1.0, 0.0]
     assert [getattr(one, "remove_sample", False) for one in samples] == [False, True]
+
+
+@pytest.mark.parametrize("setting", ["partial_credit", "allow_in_process"])
+def test_a_switch_that_is_a_text_is_refused(setting: str) -> None:
+    keywords: dict[str, Any] = {setting: "false"}
+    with pytest.raises(UserError, match=f"{setting} is the text 'false'; give True or False"):
+        compute_score("x", RIGHT, UNUSABLE, **keywords)

@@ -50,6 +50,9 @@ class Settings:
         own = {name: keywords[name] for name in keywords.keys() & _OWN}
         if not isinstance(own.get("no_verdict"), int | float | None):
             raise UserError(f"no_verdict is {own['no_verdict']!r}; give a number, or leave it out")
+        for name in sorted(own.keys() - {"no_verdict"}):
+            if isinstance(own[name], str):  # "false" would count as true
+                raise UserError(f"{name} is the text {quote(own[name])}; give True or False")
         return cls(**own, defaults={name: keywords[name] for name in keywords.keys() & _DEFAULTS})
 
     def problem(self, row: Mapping[str, Any]) -> Problem:
