@@ -140,7 +140,7 @@ def _show_counts(audits: Sequence[ProblemAudit], problems: ProblemSet) -> None:
         out().print(f"{caught} of {total} mutants of {pluralise(len(mutated), 'Python reference')} are caught")
     usable = [problem for problem in problems.problems if problem.fault is None]
     if without := sum(problem.solution is None and not problem.submissions for problem in usable):
-        note(f"{without} problems have no reference solution, so nothing shows that their tests can be passed")
+        note(f"no reference solution in {pluralise(without, 'problem')}, so nothing shows that the tests can be passed")
     for why, count in Counter(why for audit in audits for why in audit.submissions_skipped).items():
         note(f"submissions that were not run because they are {why}: {count}")
     by_time = {audit.id for audit in audits if any(one.may_be_too_slow for one in audit.submissions_differ)}
