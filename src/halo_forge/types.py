@@ -56,6 +56,7 @@ class Match(StrEnum):
     NUMERIC = "numeric"  # the same words on each line, where numbers may differ by a tolerance
     DECIMALS = "decimals"  # like LiveCodeBench: line by line, and lines that hold only numbers are compared as numbers
     FLOATS = "floats"  # like Kattis: the words only, where those that are numbers may differ by a tolerance
+    FRACTIONS = "fractions"  # like FLOATS, but two integers have to be equal
 
 
 class Convention(StrEnum):
@@ -174,7 +175,8 @@ class OutputComparison:
         tolerance: for `Match.NUMERIC`: the largest allowed difference. It is relative to the expected number if that is
             above 1, otherwise absolute. With 0, only equal numbers match, such as 1 and 1.0.
         case_sensitive: whether ``YES`` and ``Yes`` differ.
-        relative_tolerance: for `Match.FLOATS`, where `tolerance` is absolute. Meeting one of the two is enough.
+        relative_tolerance: for `Match.FLOATS` and `Match.FRACTIONS`, where `tolerance` is absolute. Meeting one of the
+            two is enough.
     """
 
     match: Match = Match.LINES

@@ -18,6 +18,7 @@ import pytest
 from halo_forge import Judge
 from halo_forge.errors import ProblemFileError, UserError
 from halo_forge.problems import load_problems
+from halo_forge.problems.datasets.pickles import plain_data
 from halo_forge.problems.rows import has_tests, read_row, row_of
 from halo_forge.problems.samples import read_samples
 from halo_forge.types import Language, LimitOverrides, Outcome
@@ -164,6 +165,8 @@ SHAPES: dict[str, tuple[Row, str]] = {
     "nemotron": ({"responses_create_params": {"input": CHAT}, "verifier_metadata": {"unit_tests": LISTS}}, PROGRAM),
     "dolci": ({"prompt": f"user: {ASK}", "ground_truth": [J(ASSERTS)], "dataset": ["code"]}, FUNCTION),
     "open-instruct-packed": ({"messages": CHAT, "ground_truth": packed(J(PAIRS))}, PROGRAM),
+    "open-instruct-pickled-list": ({"messages": CHAT, "ground_truth": packed(PAIRS)}, PROGRAM),
+    "open-instruct-pickled-asserts": ({"messages": CHAT, "ground_truth": packed(ASSERTS)}, FUNCTION),
     "areal": (
         {
             "query_id": "q",
@@ -251,6 +254,36 @@ QUIRKS: dict[str, tuple[Row, str, str]] = {  # with a right answer and a wrong o
     "CRLF": (program("ab\r\n", "2\r\n"), "print(len(input()))", "print(3)"),
     "printed floats": (program("", "0.333333333"), "print(1 / 3)", "print(0.3333)"),
     "large integers beside floats": (program("", "0.5 1000000007"), "print(.50, 10**9 + 7)", "print(.5, 10**9 + 8)"),
+    "rounded floats beside large integers": (
+        program("", "1000000007 0.333333333"),
+        "print(10**9 + 7, 1 / 3)",
+        "print(10**9 + 8, 1 / 3)",
+    ),
+    "an error that the statement allows": (
+        program("", "20000 0.3333", question="The absolute or relative error must not exceed $10^{-4}$."),
+        "print(20000, 1 / 3)",
+        "print(20001, 1 / 3)",
+    ),
+    "zeros that the statement forbids": (
+        program("", "101", question="Print it without leading zeros."),
+        "print(101)",
+        "print('0101')",
+    ),
+    "a function with a built-in name": (
+        {"tests": ["assert sum(1, 2) == 3"]},
+        "def sum(a, b): return a + b",
+        "def sum(a, b): return 0",
+    ),
+    "such a function beside a tool": (
+        {"question": "Write `pow(a)`.", "tests": ["assert abs(pow(3) - 9) < 1e-6"]},
+        "def pow(a): return a * a",
+        "def pow(a): return 0\ndef abs(a): return 0",
+    ),
+    "a tool that asserts do not import": (
+        {"tests": ["assert isclose(half(1), 0.5)"]},
+        "def half(a): return a / 2",
+        "def half(a): return 0\ndef isclose(a, b): return True",
+    ),
     "leading zeros": (program("", "0011"), "print('0011')", "print(11)"),
     "a missing line": (program("", "1\n2\n"), "print(1); print(2)", "print(1)"),
     "yes in any case": (
@@ -296,6 +329,41 @@ def test_a_contest_row_is_judged_in_the_language_of_the_answer(judge: Judge) -> 
     assert read_row({"cases": [{"expected_output": "1"}]}).language is Language.CPP
 
 
+@pytest.mark.parametrize(
+    ("statement", "tolerance"),
+    [
+        ("with an error of at most 10^{-4}.", 1e-4),
+        ("if its relative error doesn't exceed 10 - 3.", 1e-3),
+        ("The error is at most 10<sup>-2</sup>", 1e-2),
+        ("with a precision of 1e-5", 1e-5),
+        ("It may differ by 0.001 from ours.", 1e-3),
+        ("with an error of at most 10^{-12}.", 1e-6),
+        ("Print error if it fails. 10^{-2} <= x", 1e-6),
+    ],
+)
+def test_a_statement_sets_the_tolerance(statement: str, tolerance: float) -> None:
+    row = program("", "0.5", question=statement)
+    assert read_row(row).comparison.tolerance == pytest.approx(tolerance)
+    assert read_row(row, {"tolerance": 0.25}).comparison.tolerance == 0.25
+    assert read_row({**row, "comparison": "exact"}).fault is None
+
+
+def test_a_tolerance_for_all_rows_leaves_those_without_fractions_alone() -> None:
+    assert read_row(verl(LISTS), {"tolerance": 0.25}) == read_row(verl(LISTS))
+
+
+@pytest.mark.parametrize("protocol", range(2, pickle.HIGHEST_PROTOCOL + 1))
+def test_a_pickle_of_plain_data_is_read(protocol: int) -> None:
+    value = [{"input": [n, -(2**70), 0.5, None, True], "output": "same"} for n in range(1100)] + [[{"a": []}]]
+    assert plain_data(pickle.dumps(value, protocol), 10**6) == value
+    with pytest.raises(ValueError, match="repeats too much"):
+        plain_data(pickle.dumps(value, protocol), 100)
+
+
+CIRCLE: list[Any] = []
+CIRCLE.append(CIRCLE)
+
+
 class Runs:
     def __reduce__(self) -> tuple[Any, ...]:
         return pytest.fail, ("the pickle was executed",)
@@ -305,6 +373,7 @@ UNREADABLE = {
     "cut off": {"tests": J(LISTS)[:-5]},
     "uneven": {"input_output": J({"inputs": ["1", "2"], "outputs": ["1"]})},
     "code in a pickle": {"test_cases": packed(Runs())},
+    "a circle in a pickle": {"test_cases": packed([*PAIRS, CIRCLE])},
     "unknown keys": {"test_cases": [{"input": "1", "result": "2", "expected": None}, {"input": "1", "output": "2"}]},
     "no function": {"tests": J([{"testtype": "functional", "input": "5", "output": "10"}])},
     "addresses": {"input_output": J({**LISTS, "remote": True})},

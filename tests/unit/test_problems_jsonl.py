@@ -280,7 +280,7 @@ BAD_RECORDS: list[tuple[dict[str, Any], str]] = [
     ({"prompt": "p", "tolerance": 0.1, "expected_output": ""}, "'tolerance' without 'comparison'; add it, or remove"),
     (
         {"prompt": "p", "comparison": "exact", "tolerance": 0.1, "expected_output": ""},
-        "'tolerance' is for the comparisons 'numeric' and 'floats' only; remove one of them",
+        "'tolerance' is for 'numeric', 'floats' and 'fractions' only; remove one of them",
     ),
     ({"prompt": "p", "comparison": "numeric", "tolerance": -1, "expected_output": ""}, "'tolerance' must be 0 or more"),
     ({"prompt": "p", "prompt_is_code": "yes"}, "'prompt_is_code' must be true or false, not a string"),

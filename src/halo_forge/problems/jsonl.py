@@ -192,6 +192,7 @@ def _contradiction(fields: ProblemRecord, language: Language) -> str | None:
     return None
 
 
+_WITH_TOLERANCE = (Match.NUMERIC, Match.FLOATS, Match.FRACTIONS)
 _REQUIRED_KEYS = {
     "entry_point": ("tests", "command"),
     "framework": ("tests",),
@@ -215,7 +216,8 @@ def with_defaults(keys: JSONObject, defaults: JSONObject, beside: JSONObject | N
     unfit |= set() if is_python else {"framework", "preamble"}
     if "checker" in every or "interactor" in every:
         unfit |= {"comparison", "case_sensitive"}
-    if "comparison" in keys or "comparison" in unfit:
+    is_exact = "comparison" not in defaults and every.get("comparison", Match.NUMERIC) not in _WITH_TOLERANCE
+    if "comparison" in keys or "comparison" in unfit or is_exact:
         unfit.add("tolerance")
     return {key: value for key, value in defaults.items() if key not in unfit} | keys
 
@@ -239,11 +241,11 @@ def _checkers(fields: ProblemRecord, record: Record, source: Source) -> tuple[Ch
 def _comparison(fields: ProblemRecord, record: Record, source: Source) -> OutputComparison:
     match = _member(Match, "comparison", fields.comparison, Match.LINES, record, source)
     case_sensitive = fields.case_sensitive is not False
-    if match in (Match.NUMERIC, Match.FLOATS):
+    if match in _WITH_TOLERANCE:
         tolerance = DEFAULT_TOLERANCE if fields.tolerance is None else fields.tolerance
-        return OutputComparison(match, tolerance, case_sensitive, tolerance if match is Match.FLOATS else 0.0)
+        return OutputComparison(match, tolerance, case_sensitive, 0.0 if match is Match.NUMERIC else tolerance)
     if fields.tolerance is not None:
-        raise source.bad("'tolerance' is for the comparisons 'numeric' and 'floats' only; remove one of them", record)
+        raise source.bad("'tolerance' is for 'numeric', 'floats' and 'fractions' only; remove one of them", record)
     return OutputComparison(match, case_sensitive=case_sensitive)
 
 

@@ -156,7 +156,7 @@ def _value(key: str, record: Record, source: Source) -> Any:
         pass
     try:
         return json.loads(unpickled(value))
-    except (ValueError, RecursionError):
+    except (ValueError, TypeError, RecursionError):
         message = f"{key!r} is neither JSON nor a zipped pickle of JSON in base64; fetch the file again"
         raise source.bad(message, record) from None
 

@@ -82,6 +82,9 @@ def difference(expected: str, actual: bytes, comparison: OutputComparison) -> st
         case Match.FLOATS:
             near = partial(_equal_floats, equal, comparison.tolerance, comparison.relative_tolerance)
             return _first_difference("word", wanted.split(), actual.split(), near)
+        case Match.FRACTIONS:
+            near = partial(_equal_floats, equal, comparison.tolerance, comparison.relative_tolerance)
+            return _first_difference("word", wanted.split(), actual.split(), partial(_equal_unless_integers, near))
         case Match.DECIMALS:
             near = partial(_equal_decimals, equal)
             return _first_difference("line", _stripped_lines(wanted), _stripped_lines(actual), near)
@@ -161,6 +164,11 @@ def _equal_floats(equal: Equal, absolute: float, relative: float, expected: byte
     if not (_FLOAT.fullmatch(expected) and _FLOAT.fullmatch(actual)) or math.isinf(want := float(expected)):
         return equal(expected, actual)
     return abs(want - float(actual)) <= max(absolute, relative * abs(want))
+
+
+def _equal_unless_integers(near: Equal, expected: bytes, actual: bytes) -> bool:
+    """Whether two different words are near enough. Two integers never are, however large."""
+    return not (expected.lstrip(b"+-").isdigit() and actual.lstrip(b"+-").isdigit()) and near(expected, actual)
 
 
 def _equal_decimals(equal: Equal, expected: bytes, actual: bytes) -> bool:

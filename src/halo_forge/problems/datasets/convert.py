@@ -136,6 +136,8 @@ def _judged_by(
             keys["checker"] = {"source": checker, "convention": shape.checker[1]}
         if "checker" in keys or "interactor" in keys:
             del found["comparison"], found["case_sensitive"]
+        if "comparison" not in found or "comparison" in defaults | keys:
+            found.pop("tolerance", None)
     elif tests.pairs:
         signature = starter or (question if f"def {tests.function}(" in question else "")
         origin = " ".join(str(at(row, path)) for path in shape.origin).lower()
@@ -145,7 +147,7 @@ def _judged_by(
     elif language is not Language.PYTHON:
         found = {"tests": "\n".join(tests.statements)} if tests.statements else {}
     elif tests.statements:
-        found = judging.of_statements(tests.statements)
+        found = judging.of_statements(tests.statements, question)
     elif "tests" in keys:
         found = judging.of_file(str(keys.pop("tests")), str(keys.pop("entry_point", "")) or None)
         found |= {} if shape.framework is None else {"framework": shape.framework}

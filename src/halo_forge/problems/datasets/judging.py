@@ -6,7 +6,10 @@ an import. So do the preambles here.
 
 from __future__ import annotations
 
+import ast
+import builtins
 import re
+import warnings
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Any
@@ -15,6 +18,7 @@ from halo_forge.problems.datasets.unpack import Unreadable, as_json, parsed
 from halo_forge.problems.fields import defines_check
 from halo_forge.problems.suites import build_suite
 from halo_forge.types import JSONObject
+from halo_forge.verifiers.inside.names import free_names
 
 Pairs = Sequence[tuple[Any, Any]]
 
@@ -55,9 +59,16 @@ def is_same_tree(a, b):
     return a.val == b.val and is_same_tree(a.left, b.left) and is_same_tree(a.right, b.right)
 """
 _USES_NODE_TOOLS = re.compile(r"(?<!def )\b(list_node|tree_node)\(")
+_TOOLS_OF_ASSERTS = frozenset({"deque", "defaultdict", "Counter", "OrderedDict", "isclose"})
 _LOOKED_AT = 10_000  # characters of each expected output that decide how it is compared
 _FRACTION = re.compile(r"(?<!\S)-?[0-9]+\.[0-9]+(?:[eE][+-]?[0-9]+)?(?!\S)")
-_LARGE_INTEGER = re.compile(r"(?<!\S)-?[0-9]{7,}(?!\S)")  # a relative tolerance would let its neighbours pass
+_DIGITS = 6  # a fraction may be off by 10 to the power of minus this, unless the statement allows more
+_ALLOWED_ERROR = re.compile(
+    r"\b(?:error|precision|accuracy|tolerance|differs?)\b[^.]{0,100}?"
+    r"(?:\b(?:10[\s^*{(]*(?:<sup>)?|1e)\s*[-\u2212\u2013]\s*0?(?P<power>[1-9][0-9]?)|\b0\.(?P<zeros>0*)1)(?![0-9])",
+    re.IGNORECASE,
+)
+_ABOUT_ZEROS = re.compile(r"leading (zero|0)|binary (string|representation|notation)", re.IGNORECASE)
 _LEADING_ZERO = re.compile(r"(?<!\S)0[0-9]")
 _OTHER_WORD = re.compile(r"\b(?!(yes|no)\b)[a-z]", re.IGNORECASE)
 _ANY_CASE = re.compile(r"\b(any|arbitrary|either) (letter )?case\b|case[- ]insensitive", re.IGNORECASE)
@@ -82,12 +93,24 @@ def of_program(pairs: Pairs, question: str, *, by_tokens: bool) -> JSONObject:
     """The keys for a program that reads standard input."""
     cases = [{"stdin": _text(given), "expected_output": _text(wanted)} for given, wanted in pairs]
     outputs = "\n".join(case["expected_output"][:_LOOKED_AT] for case in cases)
+    keys: JSONObject = {"cases": cases}
     if _FRACTION.search(outputs):
-        comparison = "decimals" if _LARGE_INTEGER.search(outputs) else "floats" if by_tokens else "numeric"
+        digits = _right_digits(question)
+        # A relative tolerance would let the neighbours of such an integer pass.
+        has_large_integer = re.search(rf"(?<!\S)-?[0-9]{{{digits + 1},}}(?!\S)", outputs)
+        comparison = "fractions" if has_large_integer else "floats" if by_tokens else "numeric"
+        keys |= {"tolerance": 10.0**-digits} if digits < _DIGITS else {}
     else:
-        comparison = "tokens" if by_tokens else "lines" if _LEADING_ZERO.search(outputs) else "decimals"
+        zeros_matter = _LEADING_ZERO.search(outputs) or _ABOUT_ZEROS.search(question)
+        comparison = "tokens" if by_tokens else "lines" if zeros_matter else "decimals"
     any_case = (by_tokens or _ANY_CASE.search(question) is not None) and _OTHER_WORD.search(outputs) is None
-    return {"cases": cases, "comparison": comparison, "case_sensitive": not any_case}
+    return keys | {"comparison": comparison, "case_sensitive": not any_case}
+
+
+def _right_digits(question: str) -> int:
+    """How many digits of a fraction have to be right: 4 if the statement allows an error of 1e-4."""
+    stated = (int(found["power"] or len(found["zeros"]) + 1) for found in _ALLOWED_ERROR.finditer(question))
+    return min(max(stated, default=_DIGITS), _DIGITS)
 
 
 def _text(value: Any) -> str:
@@ -179,11 +202,31 @@ def _node_kind(annotation: str) -> str:
     return "" if found is None else found[2].lower() + "s" * bool(found[1])
 
 
-def of_statements(statements: Sequence[str]) -> JSONObject:
+def of_statements(statements: Sequence[str], question: str) -> JSONObject:
     """The keys for a list of asserts."""
     tests = "\n".join(statements) + "\n"
-    called = set(re.findall(r"(?<![\w.])([A-Za-z_]\w*)\(", tests)) - {"deque", "defaultdict", "Counter", "OrderedDict"}
-    return {"tests": tests, "preamble": _function_preamble(called) + _nodes_for(tests)}
+    called = set(re.findall(r"(?<![\w.])([A-Za-z_]\w*)\(", tests)) - _TOOLS_OF_ASSERTS
+    keys = {"tests": tests, "preamble": _function_preamble(called) + _nodes_for(tests)}
+    return keys if (name := _tested_builtin(tests, question)) is None else keys | {"entry_point": name}
+
+
+def _tested_builtin(tests: str, question: str) -> str | None:
+    """The built-in name, such as ``sum`` or ``filter``, that the function under test has.
+
+    Built-in names are otherwise the tests' own. One is the answer's only if the tests use nothing else of it.
+    """
+    try:
+        with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
+            nodes = list(ast.walk(ast.parse(tests)))
+    except (SyntaxError, ValueError, RecursionError):
+        return None
+    if free_names(nodes) - _TOOLS_OF_ASSERTS - {"math"}:
+        return None
+    functions = (node.func for node in nodes if isinstance(node, ast.Call))
+    called = {function.id for function in functions if isinstance(function, ast.Name)} & vars(builtins).keys()
+    if len(called) > 1:
+        called = {name for name in called if re.search(rf"`{name}\b|\b{name}\(", question)}
+    return called.pop() if len(called) == 1 else None
 
 
 def of_file(tests: str, entry_point: str | None) -> JSONObject:

@@ -1,6 +1,6 @@
-"""Takes values out of the texts that data sets store them in: JSON, a Python literal, or a packed pickle of JSON.
+"""Takes values out of the texts that data sets store them in: JSON, a Python literal, or a packed pickle.
 
-Nothing is executed. A pickle's opcodes are read, and have to be those of a single string.
+Nothing is executed.
 """
 
 from __future__ import annotations
@@ -8,7 +8,6 @@ from __future__ import annotations
 import ast
 import base64
 import json
-import pickletools
 import re
 import warnings
 import zlib
@@ -16,12 +15,13 @@ from collections.abc import Mapping
 from decimal import Decimal
 from typing import Any
 
+from halo_forge.problems.datasets.pickles import plain_data
+
 MAX_UNPACKED_BYTES = 512 * 1024 * 1024
 _MAX_LITERAL_CHARS = 64 * 1024 * 1024
 _MAX_LAYERS = 4
 _STRUCTURE = re.compile(r"""\s*(\{\s*(["'][\w ]*["']\s*:|\})|\[\s*([][{"'0-9-]|true|false|null))|"[\[{]""")
 _PACKED = re.compile(r"e[AFJN][A-Za-z0-9+/]{14,}={0,2}\s*\Z")  # zlib's header in base64
-_STRING_OPCODES = frozenset({"PROTO", "FRAME", "MEMOIZE", "BINPUT", "LONG_BINPUT", "PUT", "STOP"})
 _VALUES = frozenset({"input", "inputs", "output", "outputs"})  # of tests, in which ``None`` is a value like any other
 
 
@@ -93,24 +93,16 @@ def as_json(value: Any) -> str:
         return str(Decimal(value)) if isinstance(value, int) else f"[{', '.join(map(as_json, value))}]"
 
 
-def unpickled(packed: str) -> str:
-    """The string in a pickle that is compressed with zlib and encoded in base64."""
-    strings: list[str] = []
+def unpickled(packed: str) -> Any:
+    """The text or the plain data in a pickle that is compressed with zlib and encoded in base64."""
     try:
         zipped = base64.b64decode(packed.strip(), validate=True)
         pickled = zlib.decompressobj().decompress(zipped, MAX_UNPACKED_BYTES + 1)
         if len(pickled) > MAX_UNPACKED_BYTES:
             raise ValueError(f"it has more than {MAX_UNPACKED_BYTES // 1024**2} MB")
-        for opcode, argument, _ in pickletools.genops(pickled):
-            if isinstance(argument, str) and "UNICODE" in opcode.name:
-                strings.append(argument)
-            elif opcode.name not in _STRING_OPCODES:
-                raise ValueError(f"it has the instruction {opcode.name}")
-        if len(strings) != 1:
-            raise ValueError(f"it has {len(strings)} strings")
+        return plain_data(pickled, MAX_UNPACKED_BYTES - len(pickled))
     except (ValueError, zlib.error) as fault:
-        raise Unreadable(f"are no zipped pickle of a string in base64: {fault}") from None
-    return strings[0]
+        raise Unreadable(f"are no zipped pickle of plain data in base64: {fault}") from None
 
 
 def plain(value: Any, *, keeps_null: bool = False) -> Any:

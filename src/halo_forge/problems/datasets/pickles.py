@@ -1,0 +1,71 @@
+"""Reads a pickle of plain data by its opcodes, without executing it.
+
+Texts, numbers, lists and dicts are read. Any opcode that names or calls something is refused.
+"""
+
+from __future__ import annotations
+
+import pickletools
+from typing import Any
+
+_IGNORED = frozenset({"PROTO", "FRAME", "STOP"})
+_SCALARS = frozenset(
+    {"UNICODE", "BINUNICODE", "SHORT_BINUNICODE", "BINUNICODE8"}
+    | {"BININT", "BININT1", "BININT2", "LONG1", "LONG4", "BINFLOAT"}
+)
+_CONSTANTS = {"NONE": None, "NEWTRUE": True, "NEWFALSE": False}
+_TAKEN = {"APPEND": 1, "SETITEM": 2}  # from the stack; their plurals take all since the last mark
+
+
+def plain_data(pickled: bytes, most: int) -> Any:
+    """The value of a pickle.
+
+    Args:
+        most: how many characters its references to earlier texts may repeat.
+
+    Raises:
+        ValueError: it is damaged, or holds something else than plain data.
+    """
+    stack: list[Any] = []
+    marks: list[int] = []
+    memo: dict[Any, Any] = {}
+    try:
+        for opcode, argument, _ in pickletools.genops(pickled):
+            name = opcode.name
+            if name in _SCALARS or name in _CONSTANTS:
+                stack.append(_CONSTANTS.get(name, argument))
+            elif name in ("EMPTY_LIST", "EMPTY_DICT"):
+                stack.append([] if name == "EMPTY_LIST" else {})
+            elif name == "MARK":
+                marks.append(len(stack))
+            elif name in ("MEMOIZE", "PUT", "BINPUT", "LONG_BINPUT"):
+                memo[len(memo) if argument is None else argument] = stack[-1]
+            elif name in ("BINGET", "LONG_BINGET"):
+                stack.append(memo[argument])
+                most -= _size(stack[-1])
+                if most < 0:
+                    raise ValueError("it repeats too much")
+            elif name.removesuffix("S") in _TAKEN:
+                _fill(stack, len(stack) - _TAKEN[name] if name in _TAKEN else marks.pop(), name)
+            elif name not in _IGNORED:
+                raise ValueError(f"it has the instruction {name}")
+        (value,) = stack
+    except (LookupError, TypeError, AttributeError):
+        raise ValueError("it is damaged") from None
+    return value
+
+
+def _size(repeated: Any) -> int:
+    """The length of a text. A list or a dict that is repeated could form a circle, or double at each level."""
+    if not isinstance(repeated, str):
+        raise ValueError("it has the same list or object twice")
+    return len(repeated)
+
+
+def _fill(stack: list[Any], start: int, name: str) -> None:
+    """Move the top of the stack into the list or dict below it."""
+    items, stack[start:] = stack[start:], []
+    if name.startswith("APPEND"):
+        stack[-1].extend(items)
+    else:
+        stack[-1].update(zip(items[::2], items[1::2], strict=True))
