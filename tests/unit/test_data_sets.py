@@ -274,6 +274,17 @@ QUIRKS: dict[str, tuple[Row, str, str]] = {  # with a right answer and a wrong o
         "def sum(a, b): return a + b",
         "def sum(a, b): return 0",
     ),
+    "calls of a built-in name": (calls([[1, 2]], [2], name="max"), "def max(a, b): return b", "x = 1"),
+    "a list that is changed in place": (
+        calls([[[2, 1]]], [[1, 2]], "class Solution:\n    def f(self, a: List[int]) -> None:\n        "),
+        "def f(a): a.sort()",
+        "def f(a): sorted(a)",
+    ),
+    "a tree that is changed in place": (
+        calls([[[1, 2]]], [[1, None, 2]], TREE.replace("-> TreeNode", "-> None")),
+        "def f(root): root.left, root.right = None, root.left",
+        "def f(root): pass",
+    ),
     "such a function beside a tool": (
         {"question": "Write `pow(a)`.", "tests": ["assert abs(pow(3) - 9) < 1e-6"]},
         "def pow(a): return a * a",

@@ -147,11 +147,15 @@ def of_calls(pairs: Pairs, function: str, starter: str, origin: str, *, as_lists
     else:
         raise Unreadable("need a list of arguments for each call")
     nodes = [_node_kind(part) for part in (*types, returns)]
+    is_in_place = re.search(r"-> *None\b", returns) and types and any(wanted is not None for _, wanted in calls)
+    # By its bare name, the tests would get Python's own ``sum`` or ``filter``.
+    free = f"from solution import {function} as _function; _is_method = False" if function in vars(builtins) else None
     setup = (
         f"try: _function, _is_method = Solution().{function}, True",
-        f"except (NameError, AttributeError): _function, _is_method = {function}, False",
+        "except (NameError, AttributeError): " + (free or f"_function, _is_method = {function}, False"),
         f'_agrees = _helper["Calls"](_function, {"_is_method" if either else False}).agrees',
         *([f"_agrees.__self__.use_nodes({nodes!r}, ListNode, TreeNode)"] if any(nodes) else []),
+        *(["_agrees.__self__.is_in_place = True"] if is_in_place else []),
     )
     asserts = (f"assert _agrees({as_json(given)!r}, {as_json(wanted)!r})" for given, wanted in calls)
     preamble = _function_preamble([function]) + (_NODES if any(nodes) else "")

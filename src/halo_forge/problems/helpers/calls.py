@@ -26,6 +26,7 @@ class Calls:
         """With `may_wrap`, the row does not show whether a list around each result belongs to it."""
         self._function, self._may_wrap = function, may_wrap
         self._kinds = [""]
+        self.is_in_place = False  # whether the result is what the function has made of its first argument
 
     def use_nodes(self, kinds: list[str], list_node: Any, tree_node: Any) -> None:
         """`kinds` has ``list``, ``lists``, ``tree``, ``trees`` or nothing for each parameter, and then the result."""
@@ -36,8 +37,11 @@ class Calls:
         wanted, given = json.loads(expected), list(map(with_integer_keys, json.loads(arguments)))
         for position, kind in enumerate(self._kinds[:-1][: len(given)]):
             given[position] = self._built(kind, given[position])
-        got = values_of(self._kinds[-1], self._function(*given), len(expected))
-        if self._kinds[-1] and wanted is None:
+        kind, result = self._kinds[-1], self._function(*given)
+        if self.is_in_place and result is None:
+            kind, result = self._kinds[0], given[0]
+        got = values_of(kind, result, len(expected))
+        if kind and wanted is None:
             wanted = []
         if not same(got, wanted) and not (self._may_wrap and same(got, [wanted])):
             raise AssertionError(f"expected {shown(wanted)}, got {shown(got)}")
