@@ -17,7 +17,6 @@ from functools import partial
 from multiprocessing.connection import Pipe, wait
 
 from halo_forge.errors import HaloForgeError, JudgeError, UserError
-from halo_forge.sandbox.zygote.syscalls import pidfd_open
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, Verdict
 
 IDLE_S = 300.0  # without any answer, after which the process ends
@@ -48,6 +47,8 @@ class JudgingClient:
         Raises:
             OSError: no process can be started.
         """
+        from halo_forge.sandbox.zygote.syscalls import pidfd_open  # all that a caller ever loads of the sandbox
+
         self._judged = judged
         self._lock = threading.Lock()
         self._open: dict[int, tuple[Future[Verdict], Problem]] = {}
