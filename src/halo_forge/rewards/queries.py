@@ -31,7 +31,8 @@ def answer_of(query: str, prompt: str) -> str:
 
 def _end_of(backwards: str, text: str) -> int | None:
     """The first of the places in `text` before which most of a prompt's end stands. The prompt is given backwards."""
-    tail, matched, start = backwards[:_TAIL][::-1], {}, 0
+    tail, start = backwards[:_TAIL][::-1], 0
+    matched: dict[int, int] = {}  # characters, by place
     while len(matched) < _MAX_PLACES and (start := text.find(tail, start) + 1):
         end = start - 1 + len(tail)
         matched[end] = sum(takewhile(bool, map(eq, text[end - 1 :: -1], backwards)))

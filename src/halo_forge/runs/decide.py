@@ -107,7 +107,7 @@ def _prepare(
             problems = stored.shared_problems(problems)
         else:
             named = {"model_name": name} if settings.model_name or callable(one.model) else {}
-            run = RunSpec(**one.given(), **named, output=output)
+            run = RunSpec(**one.given() | named, output=output)
             sides.append(Sampled(name, run, listener, cancel, _earlier_runs(name, problem_set.name)))
     if not problems:
         raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")

@@ -128,8 +128,8 @@ class LoraTrainer:
         if self.settings.bf16 is not None:
             return self.settings.bf16
         if self.device == "cpu":
-            capabilities = getattr(torch.cpu, "get_capabilities", dict)  # older versions of torch do not tell
-            return bool(capabilities().get("avx512_bf16", False))
+            capabilities = getattr(torch.cpu, "get_capabilities", None)  # older versions of torch do not tell
+            return capabilities is not None and bool(capabilities().get("avx512_bf16", False))
         return bool(torch.cuda.is_bf16_supported(including_emulation=False))
 
     def compare_and_save(self, seconds: float) -> TrainFigures:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import errno
 import os
-from _struct import Struct  # type: ignore[import-not-found]
+from _struct import Struct
 from fcntl import ioctl
 
 CONTINUE, ANSWERED = -1, -2
@@ -147,7 +147,8 @@ class Caller:
         self._add(fd, _FLAG_REPLACE, number, flags)
 
     def _add(self, fd: int, how: int, number: int, flags: int) -> int:
-        return ioctl(self._listener, _ADD_FD, bytearray(_NEW_FD.pack(self._id, how, fd, number, flags & os.O_CLOEXEC)))
+        request = bytearray(_NEW_FD.pack(self._id, how, fd, number, flags & os.O_CLOEXEC))
+        return int(ioctl(self._listener, _ADD_FD, request))
 
     def answer(self, result: int, error_number: int = 0) -> None:
         """Let the caller go on, with a handler's result or an error."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import ctypes
 import os
-from _struct import pack  # type: ignore[import-not-found]
+from _struct import pack
 from stat import S_ISDIR, S_ISLNK
 
 from .isolation import DUMPABLE, call, empty_bounding_set, prctl, set_capabilities

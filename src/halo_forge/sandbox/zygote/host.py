@@ -13,7 +13,7 @@ import socket
 import subprocess
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from halo_forge.errors import last_line
 from halo_forge.sandbox import proc
@@ -79,7 +79,8 @@ class RunningZygote:
             NoZygotes: it does not work on this machine. The message is the last line that it wrote to stderr.
         """
         try:
-            self.control.send(marshal.dumps((filter_program, confinement)))
+            settings: Any = (filter_program, confinement)
+            self.control.send(marshal.dumps(settings))
             if self._receive(_START_TIMEOUT_S)[0] == b"ready":
                 self.pid = proc.children(self.process.pid)[0]
                 self._root = pidfd_open(self.pid)
