@@ -146,7 +146,7 @@ def _print_gaps(gaps: Sequence[Gap], why_not_strict: str | None) -> None:
         table.add_row(*gap)
     out().print(table)
     if why_not_strict is not None:
-        out().print(f"\nYou need not change that. The strict one does not work here ({why_not_strict}):")
+        out().print(f"\nbubblewrap does not run here ({why_not_strict}). If you want the strict sandbox:")
         for step in sandbox_advice():
             out().print(f"  {step}", soft_wrap=True)
 
