@@ -9,6 +9,7 @@ from dataclasses import replace
 
 import pytest
 
+from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.sandbox.spawned import SpawnedProcess
 from halo_forge.sandbox.supervise import supervise
@@ -56,3 +57,11 @@ def test_what_was_written_by_then_is_read_up_to_the_cap(most: int) -> None:
     assert process.status == 0
     assert len(seen.stdout) == len(seen.stderr) == min(most, MUCH)
     assert seen.truncated is (most < MUCH)
+
+
+def test_output_is_read_although_measuring_takes_longer_than_its_interval(monkeypatch: pytest.MonkeyPatch) -> None:
+    """As on a busy machine. A program would otherwise wait at its full pipe until the time is up."""
+    monkeypatch.setattr(proc.WaitMeter, "measure", lambda *_: time.sleep(0.1))
+    process = SpawnedProcess(["/bin/sh", "-c", f"sleep 0.3; head -c {MUCH} /dev/zero"], (), {})
+    seen = supervise(process, LIMITS, b"")
+    assert (seen.killed_by, len(seen.stdout)) == (None, MUCH)

@@ -150,14 +150,13 @@ class _Supervisor:
                 raise Cancelled("stopped")
             ready = {fd for fd, _ in self.poller.poll(max(0.0, (measure_at - time.monotonic()) * 1000))}
             now, ended = time.monotonic(), self.process.fd in ready
-            # A process that has ended was in time, even if this loop comes late because halo-forge itself had to wait.
-            if now >= measure_at and not ended:
-                self._measure(now - self.started)
-                measure_at = now + _MEASURE_EVERY_S
-                continue
             self._transfer(ready)
+            # A process that has ended was in time, even if this loop comes late because halo-forge itself had to wait.
             if ended:
                 return
+            if now >= measure_at and self.killed_by is None:
+                self._measure(now - self.started)
+                measure_at = time.monotonic() + _MEASURE_EVERY_S  # on a busy machine measuring can take longer
 
     def _transfer(self, ready: set[int]) -> None:
         for stream in self.outputs:
