@@ -42,6 +42,7 @@ class RayCluster:
         self._env = {
             **os.environ, "RAY_TMPDIR": str(folder), "RAY_AUTH_TOKEN": secrets.token_hex(), "RAY_worker_niceness": "0",
             "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "COLUMNS": "160", "NO_COLOR": "1",
+            "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0",  # or Ray looks for a route to the internet
         }  # fmt: skip
 
     def start(
@@ -117,7 +118,10 @@ def ray_cluster(nodes: int, env: Mapping[str, str] | None = None) -> Iterator[Ra
         try:
             assert cluster.start("ip", "link", "set", "lo", "up", output=Path(folder, "ip.log")).wait() == 0
             port = ADDRESS.partition(":")[2]
-            cluster.add_node("--head", f"--port={port}", "--num-cpus=0", "--include-dashboard=false", env=env)
+            # Without this file in its home, the head asks cloud providers' metadata services where it runs.
+            Path(folder, "ray_bootstrap_config.yaml").write_text("max_workers: 0\n")
+            of_head = {**(env or {}), "HOME": folder}
+            cluster.add_node("--head", f"--port={port}", "--num-cpus=0", "--include-dashboard=false", env=of_head)
             for _ in range(nodes):
                 cluster.nodes.append(cluster.add_node(env=env))
             yield cluster
