@@ -32,10 +32,12 @@ engines: $(VENV)/installed-engines
 test-engines: $(VENV)/installed-engines
 	$(PYTEST) --skipped
 
-# Whether programs are judged rightly by another build of Python: make test-python PYTHON=… VENV=…
+# Whether another build of Python runs a benchmark, and judges rightly: make test-python PYTHON=… VENV=…
 test-python: $(VENV)/installed
 	@$(PIP) install -qq --constraint constraints.txt hypothesis pytest pytest-timeout
 	$(BIN)/halo-forge doctor
+	$(BIN)/halo-forge benchmark run --model smollm2-135m --prompts composed --limit 1 --greedy --max-tokens 8 --fresh \
+		--output $(VENV)/first.json
 	$(BIN)/pytest tests/unit/test_syscalls.py tests/golden/test_verdicts.py tests/golden/test_suite_verdicts.py \
 		-k "syscalls or its_input or python-accepted or python-processes or cpp-accepted or pytest_accepted or callbacks"
 

@@ -48,6 +48,7 @@ DEFAULT_SAMPLES = 20
 DEFAULT_KS = (1, 5, 10)
 _PRICE = allowed(lambda price: 0 <= price < math.inf, "give US dollars for a million tokens, 0 or more", "is no price")
 _SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
+_AS_STYLE = AfterValidator(lambda name: PromptStyle(name))  # from Python 3.12, pydantic can't call an enum itself
 _NOT_PLAIN = ("protocol", "few_shot")  # the spec has their names, `SamplingSettings` the things themselves
 
 
@@ -142,9 +143,7 @@ class RunSettings(ScoreSettings):
     think_budget: Annotated[int | None, at_least(1, "leaves no room for a thought")] = None
     seed: int | None = None
     system_prompt: str | None = None
-    prompt_style: Annotated[PromptStyle | Literal["auto", "chat", "completion"], AfterValidator(PromptStyle)] = (
-        PromptStyle.AUTO
-    )
+    prompt_style: Annotated[PromptStyle | Literal["auto", "chat", "completion"], _AS_STYLE] = PromptStyle.AUTO
     stop: Annotated[Sequence[str], parsed_by(several)] = ()
     few_shot: PathName | None = None
     n_few_shot: Annotated[int | None, allowed(lambda count: count >= 0, "give 0 (no examples) or more")] = None
