@@ -50,7 +50,8 @@ def strip_reasoning(text: str) -> str | None:
                 opened, start, fence = None, match.end(), _fence_at(text, match.end())
         elif match["fence"]:
             answered = answered or bool(fence)
-            fence = "" if fence and match["fence"].startswith(fence) else fence or match["fence"]
+            names_language = text[match.end() : match.end() + 1].isalpha()  # so it closes nothing
+            fence = "" if fence and match["fence"].startswith(fence) and not names_language else fence or match["fence"]
         elif ends:
             if not (kept or mentioned or _is_quoted(text, match)):
                 start, fence, answered, mentioned = match.end(), _fence_at(text, match.end()), False, True
