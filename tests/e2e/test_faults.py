@@ -87,9 +87,10 @@ def test_a_full_disk_while_a_model_generates(ready: CommandLine, small_disk: Pat
 
 def test_a_file_that_may_not_grow(ready: CommandLine) -> None:
     """As a full disk, for who may not mount one."""
-    ready.write("samples.jsonl", *(sample(number, padding=20_000) for number in range(30)))
+    ready.write("samples.jsonl", *(sample(number, padding=60_000) for number in range(30)))
     command = (HALO_FORGE, *SCORE, "x.json")
-    answer = run(ready, "prlimit", "--fsize=350000", "--", *map(str, command))
+    # The limit also holds for the memory file that takes halo-forge's own modules into the sandbox.
+    answer = run(ready, "prlimit", "--fsize=1050000", "--", *map(str, command))
     assert answer.status == 2
     assert "File too large" in answer.complaint
     kept = outcomes(ready, "x.samples.jsonl")
@@ -167,7 +168,7 @@ def elsewhere(ready: CommandLine) -> Iterator[CommandLine]:
 
 @pytest.mark.skipif(HALO_FORGE.is_relative_to("/tmp"), reason="halo-forge itself is below /tmp")
 def test_a_machine_without_tmp(elsewhere: CommandLine) -> None:
-    answer = run(elsewhere, *without("/tmp"), str(HALO_FORGE), *SCORE, "x.json")
+    answer = run(elsewhere, *without("/tmp"), str(HALO_FORGE), *SCORE, "x.json", "--sandbox", "strict")
     assert answer.status == 2
     assert "mkdir -m 1777 /tmp" in answer.complaint
 

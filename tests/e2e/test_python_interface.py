@@ -131,7 +131,7 @@ def test_ctrl_c_keeps_the_work_and_leaves_the_process_as_it_was(capsys: pytest.C
 
     def model(_: object) -> str:
         if not answers:
-            signal.raise_signal(signal.SIGINT)
+            raise KeyboardInterrupt  # as Ctrl-C does; a job in the background ignores the signal itself
         return answers.pop()
 
     before = process_state()
