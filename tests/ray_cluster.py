@@ -65,7 +65,9 @@ class RayCluster:
     def add_node(self, *options: str, env: Mapping[str, str] | None = None) -> subprocess.Popen[bytes]:
         """Start a node and return its main process."""
         log = self._folder / f"node-{len(self._started)}.log"
-        options = options or (f"--address={ADDRESS}", "--num-cpus=1")
+        if not options:  # Ray lets no node join without this; its address is given, and the namespace has no route out
+            options = (f"--address={ADDRESS}", "--num-cpus=1")
+            env = {**(env or {}), "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "1"}
         process = self.start("ray", "start", *options, *_NODE, output=log, env=env)
         until = time.monotonic() + _START_S
         while "Ray runtime started" not in log.read_text():
