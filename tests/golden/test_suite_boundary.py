@@ -288,6 +288,18 @@ def test_tests_that_skip_some_do_not_let_the_solution_skip_others(judges: Judges
     assert verdict(judges, code, tests, in_process=in_process).outcome in FAILURES
 
 
+@pytest.mark.parametrize("style", ["functions", "a class"])
+@pytest.mark.parametrize("skips", ["raise unittest.SkipTest", "pytest.skip()", "pytest.xfail()"])
+def test_nor_do_they_with_pytest_in_one_process(judges: Judges, skips: str, style: str) -> None:
+    functions = "def test_0(): assert f(0) == 0\ndef test_1(): assert f(1) == 1\n"
+    tests = "import pytest\n@pytest.mark.skip\ndef test_later(): assert False\n"
+    tests += functions if style == "functions" else THREE_TESTS
+    code = f"import pytest, unittest\ndef f(n):\n    if n: {skips}\n    return n"
+    options: dict[str, Any] = {"in_process": True, "framework": Framework.PYTEST}
+    assert verdict(judges, code, tests, **options).outcome in FAILURES
+    assert verdict(judges, "def f(n): return n", tests, **options).passed
+
+
 THREE_TESTS = "import unittest\nclass Tests(unittest.TestCase):\n" + "".join(
     f"    def test_{n}(self): assert f({n}) == {n}\n" for n in range(3)
 )

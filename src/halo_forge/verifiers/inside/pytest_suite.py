@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import inspect
 import os
+import unittest
 from pathlib import Path
 
 import pytest
@@ -17,6 +18,7 @@ from .record import FILE, JUDGE_ERROR
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
+    from collections.abc import Generator
     from types import ModuleType
 
     from .record import Record
@@ -25,6 +27,7 @@ if TYPE_CHECKING:
 _DISABLED_PLUGINS = (
     "cacheprovider", "doctest", "faulthandler", "junitxml", "pastebin", "threadexception", "unraisableexception",
 )  # fmt: skip
+_SKIPS = (unittest.SkipTest, pytest.skip.Exception, pytest.xfail.Exception)
 _ARGUMENTS = (
     *("-c", os.devnull, f"--rootdir={Path(FILE).parent}", "--noconftest"),
     *("--assert=plain", "--capture=sys", "--tb=native", "-q", "--no-header", "--no-summary"),
@@ -67,6 +70,7 @@ class _Plugin:
         self._session: pytest.Session
         self._tests: set[str] = set()
         self._error: BaseException | None = None  # of the latest report
+        self._solution_skipped = False  # likewise
         self._failed: set[str] = set()
         self._ended: set[str] = set()
         self._uncounted: set[str] = set()
@@ -94,13 +98,24 @@ class _Plugin:
 
     # Running
 
-    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> None:
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> Generator[None, object, object]:
+        raised = None if call.excinfo is None else call.excinfo.value  # pytest replaces unittest's skips by its own
+        report = yield
         self._error = None if call.excinfo is None else call.excinfo.value
+        errors = (raised, self._error, self._error and self._error.__context__)
+        self._solution_skipped = any(
+            isinstance(error, _SKIPS) and self._record.tester.is_from_solution(error) for error in errors
+        )
+        return report
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if report.failed:
             self._failed.add(report.nodeid)
             self._record_failure(report)
+        elif self._solution_skipped:  # also where the tests skip some of their own
+            self._failed.add(report.nodeid)
+            self._record.fail_with("wrong_answer", f"{report.nodeid.partition('::')[2]}: the solution skipped it")
         elif type(report) is pytest.TestReport and (report.skipped or hasattr(report, "wasxfail")):
             is_failure = self._record.skip(report.nodeid.partition("::")[2])
             (self._failed if is_failure else self._uncounted).add(report.nodeid)
