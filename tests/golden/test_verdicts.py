@@ -6,6 +6,7 @@ One case is a file ``verdicts/<language>/<name>.<extension>``, the sample, with 
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Container, Iterable
 from pathlib import Path
 from typing import Any
@@ -29,6 +30,7 @@ NOT_FOR_WINDOWS = (
     "cpp-local_server", "cpp-threads", "cpp-busy_threads", "cpp-stacks_of_threads", "cpp-raises_its_stack_limit",
     "c-stack_of_a_thread", "c-math_in_both", "c-math_unseen",
 )  # fmt: skip
+NOT_FOR_PYTHON_3_12 = ("python-deep_cache", "python-stack_of_a_thread")
 NOT_FOR_CLANG = {
     "c-memory_limit": "clang sees that nobody reads the memory, and takes none",
     "c-math_in_both": "clang takes no other names for the words that the C library's headers are made of",
@@ -48,6 +50,8 @@ def telling(cases: Iterable[JudgingCase], skipped: Container[str] = ()) -> list[
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
 def test_verdict(case: JudgingCase, judges: Judges) -> None:
+    if case.name in NOT_FOR_PYTHON_3_12 and sys.version_info[:2] == (3, 12):
+        pytest.skip("Python 3.12 has a fixed limit for recursion through C")
     verdict = case.judge(judges)
     assert case.complaint(verdict) is None
     assert verdict.passed is (verdict.outcome is Outcome.ACCEPTED)
