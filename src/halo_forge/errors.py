@@ -173,3 +173,8 @@ def did_you_mean(word: str, known: Iterable[str]) -> str:
     """The closest of `known`, as a part of an error message; empty if none is close."""
     near = difflib.get_close_matches(word, list(known), n=1)
     return f" (did you mean '{near[0]}'?)" if near else ""
+
+
+def pluralise(number: int, word: str, plural: str | None = None) -> str:
+    """``1 sample``, ``2 samples``; with `plural` also ``1 sample is``, ``2 samples are``."""
+    return f"{number} {word if number == 1 else plural or f'{word}s'}"

@@ -17,10 +17,10 @@ from halo_forge.cli import NOT_DONE
 from halo_forge.cli.options import given
 from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.verbs.tools import CheckOptions
-from halo_forge.errors import Cancelled, UserError, quote_path
+from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.report.progress import Display
-from halo_forge.report.terminal import plain_table, pluralise
+from halo_forge.report.terminal import plain_table
 from halo_forge.runs.judging import open_judging
 from halo_forge.runs.outputs import file_or_in_folder, safe_name
 from halo_forge.runs.spec import JudgingSettings

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from halo_forge.errors import closest, quote
+from halo_forge.errors import closest, pluralise, quote
 from halo_forge.problems.files import Record
 from halo_forge.types import Caveat, Problem, TestStyle
 
@@ -52,17 +52,14 @@ def caveats_of(findings: Sequence[Finding], problems: Sequence[Problem]) -> tupl
     caveats = []
     for finding in findings:
         if count := sum(problem.id in finding.ids for problem in problems):
-            what = f"{_problems(count, 'has', 'have')} {finding.what}"
+            what = f"{pluralise(count, 'problem has', 'problems have')} {finding.what}"
             caveats.append(Caveat(finding.kind, what, finding.advice, count))
     if faults := [problem.fault for problem in problems if problem.fault is not None]:
         more = f"; and {len(faults) - _MAX_FAULTS} more" if len(faults) > _MAX_FAULTS else ""
-        what = f"{_problems(len(faults), 'is', 'are')} not judged, and in no rate: {'; '.join(faults[:_MAX_FAULTS])}"
+        subject = pluralise(len(faults), "problem is", "problems are")
+        what = f"{subject} not judged, and in no rate: {'; '.join(faults[:_MAX_FAULTS])}"
         caveats.append(Caveat("unjudgeable", what + more, problems=len(faults)))
     return tuple(caveats)
-
-
-def _problems(count: int, one: str, several: str) -> str:
-    return f"1 problem {one}" if count == 1 else f"{count} problems {several}"
 
 
 def is_like_tests(key: str) -> bool:

@@ -12,6 +12,7 @@ from rich.text import Text
 from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.types import Comparison, Pair
+from halo_forge.errors import pluralise
 from halo_forge.report.comparison_text import (
     Cell,
     against_baseline,
@@ -26,7 +27,7 @@ from halo_forge.report.comparison_text import (
 from halo_forge.report.comparison_text import Table as CellTable
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.resource_text import resource_legend, resource_table
-from halo_forge.report.terminal import plain_table, pluralise, warning
+from halo_forge.report.terminal import plain_table, warning
 
 _MOST_IN_CATEGORIES = 4  # maximum number of results side by side
 _WIDEST_NAME = 32

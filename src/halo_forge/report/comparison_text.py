@@ -11,7 +11,8 @@ from dataclasses import dataclass
 from math import floor, log10
 
 from halo_forge.comparison.types import Change, Comparison, Pair, Row
-from halo_forge.report.terminal import format_interval, format_percent, format_seconds, pluralise
+from halo_forge.errors import pluralise
+from halo_forge.report.terminal import format_interval, format_percent, format_seconds
 from halo_forge.types import Estimate
 
 DISTINGUISHABLE, NOT_DISTINGUISHABLE = "Distinguishable.", "Not distinguishable."

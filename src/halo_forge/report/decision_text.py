@@ -10,11 +10,12 @@ from rich.text import Text
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.looks import Evidence, Finding
+from halo_forge.errors import pluralise
 from halo_forge.report import comparison_formats
 from halo_forge.report.comparison_text import format_points
 from halo_forge.report.escaping import for_markdown
 from halo_forge.report.gate_text import claims, rounded_up
-from halo_forge.report.terminal import format_percent, plain_table, pluralise, warning
+from halo_forge.report.terminal import format_percent, plain_table, warning
 from halo_forge.types import JSONObject
 
 _COLUMNS = ("look", "problems", "samples each", "difference", "interval", "level")

@@ -7,8 +7,8 @@ from math import ceil, floor, log10
 from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.gate import Candidate, GateOutcome, Requirement, Rule
 from halo_forge.comparison.types import Comparison
+from halo_forge.errors import pluralise
 from halo_forge.report.comparison_text import format_points
-from halo_forge.report.terminal import pluralise
 
 
 def gate_lines(comparison: Comparison | Leaderboard) -> list[tuple[GateOutcome, str]]:

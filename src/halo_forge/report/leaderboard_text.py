@@ -7,8 +7,8 @@ from dataclasses import replace
 from functools import partial
 
 from halo_forge.comparison import Leaderboard, Row, Standing
+from halo_forge.errors import pluralise
 from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, pass_at_k_cell, rate_cell
-from halo_forge.report.terminal import pluralise
 
 MARKS = {Standing.BEST: "★", Standing.TIED: "≈"}
 

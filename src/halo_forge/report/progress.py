@@ -14,7 +14,8 @@ from rich.progress_bar import ProgressBar
 from rich.table import Table
 from rich.text import Text
 
-from halo_forge.report.terminal import OUTCOME_STYLES, format_interval, format_percent, format_seconds, pluralise
+from halo_forge.errors import pluralise
+from halo_forge.report.terminal import OUTCOME_STYLES, format_interval, format_percent, format_seconds
 from halo_forge.result import Result
 from halo_forge.runs.events import Done, Event, Finished, Note, Progress, Waiting
 from halo_forge.types import Estimate

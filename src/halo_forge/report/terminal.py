@@ -9,6 +9,7 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
+from halo_forge.errors import pluralise
 from halo_forge.optional_metrics import Metric
 from halo_forge.result import Cost, Hardware, Result
 from halo_forge.results.caveats import caveats_of
@@ -208,11 +209,6 @@ def format_interval(estimate: Estimate) -> str:
     if estimate.low is None or estimate.high is None:
         return "n/a" if estimate.value is not None else ""
     return f"{100 * estimate.low:.1f}% to {100 * estimate.high:.1f}%"
-
-
-def pluralise(number: int, word: str) -> str:
-    """``1 sample``, ``2 samples``."""
-    return f"{number} {word}{'' if number == 1 else 's'}"
 
 
 def format_seconds(seconds: float) -> str:

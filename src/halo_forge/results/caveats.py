@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from halo_forge.errors import quote
+from halo_forge.errors import pluralise, quote
 from halo_forge.languages import Language
 from halo_forge.problems.base import ProblemSet
 from halo_forge.result import Result
@@ -31,7 +31,7 @@ class _Run:
 
     def share(self, found: Affected) -> str:
         """``3 of 16 samples``."""
-        return f"{found.samples} of {_count(self.result.samples.total, 'sample')}"
+        return f"{found.samples} of {pluralise(self.result.samples.total, 'sample')}"
 
     def on_problems(self, kind: str, problems: Sequence[Problem], what: str, advice: str) -> Caveat:
         """A caveat that concerns all samples of some problems."""
@@ -62,13 +62,14 @@ def _of_all_kinds(run: _Run) -> Iterator[Caveat]:
 
 def _incomplete(run: _Run) -> Iterator[Caveat]:
     if missing := run.result.missing:
-        what = f"NOT COMPLETE: {_count(missing, 'sample is', 'samples are')} missing; these numbers are of the others"
+        subject = pluralise(missing, "sample is", "samples are")
+        what = f"NOT COMPLETE: {subject} missing; these numbers are of the others"
         yield Caveat("incomplete", what, "run the same command again", samples=missing)
 
 
 def _not_judged(run: _Run) -> Iterator[Caveat]:
     if unscored := run.result.unscored:
-        what = f"{_count(unscored, 'sample')} could not be judged, and no rate counts them"
+        what = f"{pluralise(unscored, 'sample')} could not be judged, and no rate counts them"
         advice = "their lines in the file of samples say why"
         yield Caveat("not_judged", what, advice, len(run.symptoms.not_judged.problems) or None, unscored)
 
@@ -93,7 +94,7 @@ def _no_tests(run: _Run) -> Iterator[Caveat]:
     bare = [problem for problem in run.problems if problem.test_style is TestStyle.COMPILE]
     if bare and run.result.judged_by == "mixed":
         what = (
-            f"{len(bare)} of {_count(len(run.problems), 'problem')} {'has' if len(bare) == 1 else 'have'} no tests "
+            f"{len(bare)} of {pluralise(len(run.problems), 'problem')} {'has' if len(bare) == 1 else 'have'} no tests "
             f"({_ids([problem.id for problem in bare])}), so every answer that compiles passes there"
         )
         yield run.on_problems("no_tests", bare, what, "add tests, or choose the other problems with --only")
@@ -102,8 +103,9 @@ def _no_tests(run: _Run) -> Iterator[Caveat]:
 def _idle_tests(run: _Run) -> Iterator[Caveat]:
     if idle := [p for p in run.problems if p.language is Language.PYTHON and has_idle_test(p.tests or "")]:
         what = (
-            f"{len(idle)} of {_count(len(run.problems), 'problem')} {'has' if len(idle) == 1 else 'have'} a test that "
-            f"cannot fail ({_ids([problem.id for problem in idle])}): a comparison without assert, or assert (…, …)"
+            f"{len(idle)} of {pluralise(len(run.problems), 'problem')} {'has' if len(idle) == 1 else 'have'} a test "
+            f"that cannot fail ({_ids([problem.id for problem in idle])}): a comparison without assert, "
+            "or assert (…, …)"
         )
         yield run.on_problems("idle_tests", idle, what, "write it as: assert f(1) == 2, 'message'")
 
@@ -111,7 +113,7 @@ def _idle_tests(run: _Run) -> Iterator[Caveat]:
 def _in_process(run: _Run) -> Iterator[Caveat]:
     if shared := [problem for problem in run.problems if problem.in_process]:
         what = (
-            f"the tests of {len(shared)} of {_count(len(run.problems), 'problem')} ran in the answer's own process, "
+            f"the tests of {len(shared)} of {pluralise(len(run.problems), 'problem')} ran in the answer's own process, "
             "where a pass proves less: an answer that tries to can forge it"
         )
         yield run.on_problems("in_process", shared, what, "read some answers if the model was trained against a judge")
@@ -120,7 +122,7 @@ def _in_process(run: _Run) -> Iterator[Caveat]:
 def _needs_one_process(run: _Run) -> Iterator[Caveat]:
     if (found := run.symptoms.needs_one_process).samples:
         what = (
-            f"{_count(found.samples, 'sample')} passed only in the process of the tests "
+            f"{pluralise(found.samples, 'sample')} passed only in the process of the tests "
             f"({_ids(sorted(found.problems))}) and got no verdict, while failures count, so the score may be too low"
         )
         yield _on_samples("needs_one_process", found, what, 'set "in_process": true for these problems')
@@ -130,7 +132,7 @@ def _prompt_too_long(run: _Run) -> Iterator[Caveat]:
     if (found := run.symptoms.prompt_too_long).samples:
         what = (
             f"the prompt did not fit the model's context for {len(found.problems)} of "
-            f"{_count(len(run.problems), 'problem')} ({_ids(sorted(found.problems))}), which counts as a failure"
+            f"{pluralise(len(run.problems), 'problem')} ({_ids(sorted(found.problems))}), which counts as a failure"
         )
         yield _on_samples("prompt_too_long", found, what, "give the model a longer context, or shorten the prompts")
 
@@ -139,7 +141,7 @@ def _prompt_cut(run: _Run) -> Iterator[Caveat]:
     if (found := run.symptoms.anomalies.get(Anomaly.PROMPT_CUT)) is not None:
         what = (
             f"the server cut the prompt to fit its context for {len(found.problems)} of "
-            f"{_count(len(run.problems), 'problem')} ({_ids(sorted(found.problems))}), so the model saw only a part"
+            f"{pluralise(len(run.problems), 'problem')} ({_ids(sorted(found.problems))}), so the model saw only a part"
         )
         yield _on_samples("prompt_cut", found, what, "give the server a longer context, and start over with --fresh")
 
@@ -164,7 +166,9 @@ def _filtered(run: _Run) -> Iterator[Caveat]:
 
 def _only_reasoning(run: _Run) -> Iterator[Caveat]:
     if samples := run.result.tokens.thinking_cut:
-        what = f"thinking cut: {_count(samples, 'sample')} had only reasoning and no answer, which counts as a failure"
+        what = (
+            f"thinking cut: {pluralise(samples, 'sample')} had only reasoning and no answer, which counts as a failure"
+        )
         advice = _if_sampled(run, "allow more with --think-budget", "sample them again with a higher token limit")
         yield Caveat("only_reasoning", what, advice, len(run.symptoms.only_reasoning.problems) or None, samples)
 
@@ -203,7 +207,7 @@ def _identical_samples(run: _Run) -> Iterator[Caveat]:
     same = [problem for problem in drawn if run.symptoms.has_one_text(problem)]
     if 2 * len(same) >= len(drawn) and sum(counts[problem.id].n for problem in same) > 2:
         what = (
-            f"all samples have the same text for {len(same)} of {_count(len(drawn), 'problem')} although the "
+            f"all samples have the same text for {len(same)} of {pluralise(len(drawn), 'problem')} although the "
             "temperature is above 0, so pass@k says no more than pass@1 there"
         )
         advice = "see whether a server replays a cache or ignores seed and temperature, or raise --temperature"
@@ -223,10 +227,10 @@ def _missing_package(run: _Run) -> Iterator[Caveat]:
         advice = "name an environment that has it with --python ENV"
     for name, samples in list(run.result.missing_modules.items())[:_NAMED]:
         found = run.symptoms.missing_modules.get(name)
-        what = f"{_count(samples, 'sample')} failed because {name} is not there"
+        what = f"{pluralise(samples, 'sample')} failed because {name} is not there"
         yield Caveat("missing_package", what, advice, None if found is None else len(found.problems), samples)
     for name, unjudged in most_first(run.symptoms.missing_for_tests)[:_NAMED]:
-        what = f"{_count(len(unjudged.problems), 'problem')} could not be judged because {name} is not there"
+        what = f"{pluralise(len(unjudged.problems), 'problem')} could not be judged because {name} is not there"
         yield _on_samples("missing_package", unjudged, what, advice)
 
 
@@ -238,7 +242,7 @@ def _old_compiler(run: _Run) -> Iterator[Caveat]:
     ]
     if refused and run.result.setting("tools", "mcs") is not None:
         what = (
-            f"{_count(sum(refused), 'C# sample')} did not compile with mcs, which also refuses valid C# 7 (local "
+            f"{pluralise(sum(refused), 'C# sample')} did not compile with mcs, which also refuses valid C# 7 (local "
             "functions, swaps by tuples, patterns in a switch)"
         )
         advice = "put Roslyn's csc on the PATH (conda-forge's mono has it), and judge them again"
@@ -249,7 +253,7 @@ def _compared_by_content(run: _Run) -> Iterator[Caveat]:
     changed = [p for p in run.problems if p.language is Language.CSHARP and compares_references(p.tests or "")]
     if changed:
         what = (
-            f"the C# tests of {len(changed)} of {_count(len(run.problems), 'problem')} compare collections by "
+            f"the C# tests of {len(changed)} of {pluralise(len(run.problems), 'problem')} compare collections by "
             "reference, so that no answer passes in MultiPL-E's original harness; here their content is compared"
         )
         yield run.on_problems("compared_by_content", changed, what, "expect a higher score than published ones")
@@ -308,10 +312,6 @@ def _on_samples(kind: str, found: Affected, what: str, advice: str) -> Caveat:
 def _if_sampled(run: _Run, advice: str, for_files: str) -> str:
     """Options of sampling are of no use for samples that came from a file."""
     return advice if "sampling" in run.result.run else for_files
-
-
-def _count(number: int, one: str, several: str | None = None) -> str:
-    return f"{number} {one if number == 1 else several or f'{one}s'}"
 
 
 def _ids(ids: Sequence[str]) -> str:

@@ -19,11 +19,10 @@ from halo_forge.comparison import margin, side_by_side
 from halo_forge.comparison.checks import common_problems, obstacles
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.looks import Evidence, Look, Question, examine, plan_looks
-from halo_forge.errors import EngineError, UserError, quote_path
+from halo_forge.errors import EngineError, UserError, pluralise, quote_path
 from halo_forge.models.registry import find_model
 from halo_forge.report.comparison_text import format_points
 from halo_forge.report.decision_text import to_json
-from halo_forge.report.terminal import pluralise
 from halo_forge.result import Result
 from halo_forge.results import load_results
 from halo_forge.runs.contenders import Sampled, Stored

@@ -6,9 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from halo_forge.errors import JudgedDifferently, StoreError
+from halo_forge.errors import JudgedDifferently, StoreError, pluralise
 from halo_forge.problems import ProblemSet
-from halo_forge.report.terminal import pluralise
 from halo_forge.runs.earlier import EarlierProblems, earlier_problems
 from halo_forge.runs.events import Listener, Note
 from halo_forge.runs.identity import FORMAT, as_object, generation_settings, judging_differences

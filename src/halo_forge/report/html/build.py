@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from halo_forge.comparison.types import Comparison, Direction, Pair, Row
+from halo_forge.errors import pluralise
 from halo_forge.report.chart_data import curves, outcome_bars, results_by_model
 from halo_forge.report.comparison_text import (
     DISTINGUISHABLE,
@@ -24,7 +25,7 @@ from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.html import charts
 from halo_forge.report.html.effort import effort_section, hardware_section, resource_section
 from halo_forge.report.html.parts import Section, Table
-from halo_forge.report.terminal import format_interval, format_percent, pluralise
+from halo_forge.report.terminal import format_interval, format_percent
 from halo_forge.result import Result
 from halo_forge.results.beside import Evidence
 from halo_forge.types import Estimate, Outcome

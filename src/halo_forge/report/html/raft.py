@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from halo_forge.errors import pluralise
 from halo_forge.problems.jsonl import truncate
 from halo_forge.raft.record import BASELINE, FINAL, SHAM, RaftRun
 from halo_forge.raft.summary import BETTER, UNLIKE, WORSE
@@ -27,7 +28,6 @@ from halo_forge.report.raft_text import (
     sentences,
     warnings,
 )
-from halo_forge.report.terminal import pluralise
 
 _LONGEST_TEXT = 4_000  # characters of a sample
 _PARTS = ("train", "dev", "test")  # the lists of their ids are left out; they are stored in separate files
