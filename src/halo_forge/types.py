@@ -118,6 +118,13 @@ class Outcome(StrEnum):
     JUDGE_ERROR = "judge_error"  # the fault of halo-forge or the machine, never the model's: excluded from every rate
 
 
+class Feedback(StrEnum):
+    """How much a model is told about its failed answer before the next try (docs/tries.md)."""
+
+    ERRORS = "errors"  # nothing of the hidden tests
+    FULL = "full"  # also the failed test, with its input and what it expects
+
+
 class KilledBy(StrEnum):
     """The limit that ended a run before the program finished."""
 
@@ -253,6 +260,15 @@ class Submission:
     expected: tuple[Outcome, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class Turn:
+    """An earlier try at a problem: the `Sample.text` that failed, and the message that the model got in reply."""
+
+    answer: str
+    feedback: str
+    finish_reason: FinishReason = FinishReason.UNKNOWN
+
+
 @dataclass(frozen=True)
 class Problem:
     """One task for a model.
@@ -288,6 +304,8 @@ class Problem:
         stop_at_first_failure: whether the tests after one that failed are left out, for all-or-nothing rewards. They
             count as not passed.
         texts: the texts of the data set from which `prompt` was made, for the prompts of other harnesses.
+        history: the earlier tries of the one sample that answers this copy of the problem, oldest first.
+        wants_errors: whether a failure's verdict should have `Verdict.errors`, because another try may follow.
     """
 
     id: str
@@ -318,6 +336,8 @@ class Problem:
     interactor: Checker | None = None
     submissions: tuple[Submission, ...] = ()
     any_language: bool = False
+    history: tuple[Turn, ...] = ()
+    wants_errors: bool = False
 
     @property
     def test_style(self) -> TestStyle:
@@ -341,6 +361,7 @@ class Problem:
 
         Category, concept, difficulty, the reference solution and submissions are left out: they affect no verdict.
         So are the fault, because it contains the file's name, and the texts, because the prompt repeats them.
+        The history belongs to one sample: with it, this is still the same problem.
         """
         comparison = _pick(self.comparison, "match", "tolerance")
         if not self.comparison.case_sensitive:
@@ -397,6 +418,7 @@ class Sample:
         reasoning: the thinking before the answer, if a server returned it apart from `text`.
         model: the model that a server's reply names, followed by the provider if a gateway names one.
         error: why the server gave no answer (`FinishReason.ERROR`).
+        feedback: for a later try, the message about the try before it that this one answers.
     """
 
     problem_id: str
@@ -413,6 +435,7 @@ class Sample:
     model: str | None = None
     anomalies: tuple[Anomaly, ...] | None = None
     error: str | None = None
+    feedback: str | None = None
 
     @property
     def key(self) -> SampleKey:
@@ -520,6 +543,8 @@ class Verdict:
             not identified or there is none.
         same_as: index of the sample whose verdict this one shares, because it has the same program for the same
             problem; ``None`` if this sample was judged itself.
+        errors: what the model may be told about the failure. Unlike `detail`, it has nothing of the hidden tests but
+            their names. ``None`` unless the sample failed and `Problem.wants_errors`.
     """
 
     problem_id: str
@@ -536,6 +561,7 @@ class Verdict:
     stdout: str | None = None
     program: str | None = None
     same_as: int | None = None
+    errors: str | None = None
 
     @property
     def passed(self) -> bool:

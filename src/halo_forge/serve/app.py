@@ -37,7 +37,7 @@ MAX_BODY_BYTES = 64 * 1024 * 1024
 _RUN_CODE_MARGIN_S = 8.0  # verl's client waits 10 s longer than both time limits
 _JUDGE_DEADLINE_S = 110.0  # slime waits for 120 s, OpenRLHF for 180 s
 _CLIENT_LEFT = 499  # as nginx counts it; nobody receives it
-_UNSHOWN = ("problem_id", "index", "program", "same_as")  # of a verdict: they tell samples of a run apart
+_UNSHOWN = ("problem_id", "index", "program", "same_as", "errors")  # of a verdict: they are for runs
 
 Handler = Callable[[bytes], Awaitable[Any]]
 

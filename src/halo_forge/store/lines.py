@@ -108,6 +108,7 @@ class GeneratedLine(BaseModel):
     model: str | None = None
     anomalies: tuple[Anomaly, ...] | None = None
     error: str | None = None
+    feedback: str | None = None
     times: Times
 
     @classmethod
@@ -149,12 +150,14 @@ class JudgedLine(GeneratedLine):
     stdout: str | None = None
     program: str | None = None
     same_as: int | None = None
+    errors: str | None = None
 
 
 _NAMES: dict[type, list[str]] = {kind: [field.name for field in fields(kind)] for kind in (Sample, Verdict)}
 # written only if they have a value
 _RARELY = frozenset(
     {"think_tokens", "token_ids", "reasoning", "model", "anomalies", "error", "case", "stdout", "program", "same_as"}
+    | {"feedback", "errors"}
 )
 
 

@@ -137,12 +137,14 @@ class VerdictBuilder:
     def build(
         self, outcome: Outcome, *, compiled: bool | None, detail: str = "", cpu_s: float | None = None,
         passed: int | None = None, total: int | None = None, case: int | None = None, stdout: str | None = None,
+        errors: str | None = None,
     ) -> Verdict:  # fmt: skip
-        """The verdict on the sample, with a long `detail` shortened."""
+        """The verdict on the sample, with a long `detail` or `errors` shortened."""
         return Verdict(
             problem_id=self._sample.problem_id, index=self._sample.index, outcome=outcome, compiled=compiled,
             tests_passed=passed, tests_total=total, detail=shorten(detail), cpu_s=cpu_s,
             wall_s=time.monotonic() - self._started, warned=self.warned if compiled else None, case=case, stdout=stdout,
+            errors=None if errors is None else shorten(errors),
         )  # fmt: skip
 
 

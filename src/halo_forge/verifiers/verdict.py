@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import traceback
+from dataclasses import replace
 
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.types import FinishReason, Outcome, Problem, Sample, Verdict
@@ -25,7 +26,7 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
         detail = sample.error or "the server gave no answer"
         return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=detail)
     try:
-        return verifier.verify(problem, sample)
+        return _with_wanted_errors(problem, verifier.verify(problem, sample))
     except Cancelled:
         raise
     except JudgeError as error:
@@ -36,3 +37,9 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
         place = f"{os.path.basename(frame.filename)}:{frame.lineno}"
         why = f"{type(error).__name__}: {error} ({place})"
     return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=why)
+
+
+def _with_wanted_errors(problem: Problem, verdict: Verdict) -> Verdict:
+    """The verdict, with `Verdict.errors` exactly if they are wanted. A verifier need not look at that, or have any."""
+    errors = (verdict.errors or "") if problem.wants_errors and verdict.score == 0 else None
+    return verdict if errors == verdict.errors else replace(verdict, errors=errors)
