@@ -19,6 +19,7 @@ from functools import cached_property
 from typing import Any
 
 from halo_forge.languages import Language as Language  # re-exported, because other modules import it from here
+from halo_forge.project import Project
 
 UNCATEGORIZED = "uncategorized"  # shown as the category of problems that have none
 
@@ -37,6 +38,7 @@ class TestStyle(StrEnum):
     UNITTEST = "unittest"  # Python: a file of unittest test cases that imports the program
     PROGRAM = "program"  # the tests are appended to the program: a main function with assertions
     CUSTOM = "custom"  # a command of the user's checks the program
+    PROJECT = "project"  # the answer changes files of a project, whose own tests run
 
 
 class Framework(StrEnum):
@@ -115,6 +117,7 @@ class Outcome(StrEnum):
     OUTPUT_LIMIT = "output_limit"
     COMPILE_ERROR = "compile_error"
     NO_CODE = "no_code"
+    BAD_EDIT = "bad_edit"  # a change to a project's files can't be applied
     JUDGE_ERROR = "judge_error"  # the fault of halo-forge or the machine, never the model's: excluded from every rate
 
 
@@ -154,6 +157,7 @@ class LimitOverrides:
 
     cpu_s: float | None = None
     memory_mb: int | None = None
+    processes: int | None = None
 
     def apply(self, limits: Limits) -> Limits:
         """The run's `limits`, overridden by this problem's own."""
@@ -303,6 +307,7 @@ class Problem:
         submissions: programs with published verdicts.
         stop_at_first_failure: whether the tests after one that failed are left out, for all-or-nothing rewards. They
             count as not passed.
+        project: the files that an answer changes, with their tests (`TestStyle.PROJECT`). `prompt` shows them.
         texts: the texts of the data set from which `prompt` was made, for the prompts of other harnesses.
         history: the earlier tries of the one sample that answers this copy of the problem, oldest first.
         wants_errors: whether a failure's verdict should have `Verdict.errors`, because another try may follow.
@@ -336,12 +341,15 @@ class Problem:
     interactor: Checker | None = None
     submissions: tuple[Submission, ...] = ()
     any_language: bool = False
+    project: Project | None = None
     history: tuple[Turn, ...] = ()
     wants_errors: bool = False
 
     @property
     def test_style(self) -> TestStyle:
         """How an answer is judged."""
+        if self.project is not None:
+            return TestStyle.PROJECT
         if self.custom is not None:
             return TestStyle.CUSTOM
         if self.tests is not None:
@@ -370,12 +378,13 @@ class Problem:
         sampling = _pick(self.sampling, "temperature", "top_p", "max_tokens", "system_prompt")
         content = {
             **_pick(self, "id", "prompt", "language"),
-            "limits": _pick(self.limits, "cpu_s", "memory_mb"),
+            "limits": _pick(self.limits, "cpu_s", "memory_mb") | _unless(None, processes=self.limits.processes),
             **_unless([], cases=list(map(_of_case, self.cases))),
             **_unless(None, checker=_of_checker(self.checker), interactor=_of_checker(self.interactor)),
             **_unless({"match": Match.LINES, "tolerance": 0}, comparison=comparison),
             **_unless(dict.fromkeys(sampling), sampling=sampling),
             **_unless(None, custom=self.custom and _pick(self.custom, "command", "files")),
+            **_unless(None, project=self.project and self.project.identity()),
             **_unless(None, tests=self.tests, entry_point=self.entry_point, preamble=self.preamble),
             **_unless(Framework.ASSERTS, framework=self.framework),
             **_unless(False, prompt_is_code=self.prompt_is_code, limit_per_test=self.limit_per_test),

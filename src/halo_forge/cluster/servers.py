@@ -20,7 +20,7 @@ import httpx
 from halo_forge.cluster.dispatch import JudgeLost, ProcessorsBusy
 from halo_forge.cluster.node import Installation, JudgeSettings
 from halo_forge.errors import JudgeError, ToolchainError, UserError, first_line
-from halo_forge.types import JSONObject, Language, LimitOverrides, Limits, Outcome, Problem, Sample, SampleKey, Verdict
+from halo_forge.types import JSONObject, Language, Limits, Outcome, Problem, Sample, SampleKey, Verdict
 from halo_forge.verifiers.registry import AUTO
 
 _CONNECT_S = 10.0
@@ -151,7 +151,8 @@ def _with_own_limits(problem: Problem, limits: Limits) -> Problem:
     own = problem.limits
     return replace(
         problem,
-        limits=LimitOverrides(
+        limits=replace(
+            own,
             cpu_s=limits.cpu_s if own.cpu_s is None else own.cpu_s,
             memory_mb=limits.memory_mb if own.memory_mb is None else own.memory_mb,
         ),

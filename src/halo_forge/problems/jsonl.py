@@ -41,6 +41,7 @@ from halo_forge.problems.fields import (
 )
 from halo_forge.problems.files import Record, Source
 from halo_forge.problems.ids import positional_id
+from halo_forge.problems.projects.keys import ProjectRecord, read_project
 from halo_forge.types import (
     Case,
     Checker,
@@ -58,11 +59,12 @@ from halo_forge.types import (
 
 MAX_TIME_S = 3600.0
 MAX_MEMORY_MB = 1024 * 1024
+MAX_PROCESSES = 4096
 DEFAULT_TOLERANCE = 1e-6
 MAX_TEMPERATURE = 10.0
 ID_KEYS = ("task_id", "problem_id", "question_id")  # what other tools call the id
 _QUESTION_KEYS = ("question", "problem", "problem_statement", "instruction")
-TEST_KEYS = ("tests", "cases", "expected_output", "command")  # a problem has at most one of these
+TEST_KEYS = ("tests", "cases", "expected_output", "command", "project")  # a problem has at most one of these
 
 Choice = TypeVar("Choice", bound=StrEnum)
 Stop = Annotated[Characters, Field(min_length=1)]  # whitespace alone is allowed, such as a newline
@@ -101,10 +103,12 @@ class ProblemRecord(StrictRecord):
     in_process: bool | None = None
     command: Text | None = None
     files: dict[str, Characters] | None = None
+    project: ProjectRecord | None = None
     prompt_is_code: bool | None = None
     solution: Code | None = None
     time_limit: Annotated[float, Field(gt=0, le=MAX_TIME_S, allow_inf_nan=False)] | None = None
     memory_limit: Annotated[int, Field(ge=1, le=MAX_MEMORY_MB), BeforeValidator(whole_number)] | None = None
+    process_limit: Annotated[int, Field(ge=1, le=MAX_PROCESSES), BeforeValidator(whole_number)] | None = None
     temperature: Annotated[float, Field(ge=0, le=MAX_TEMPERATURE, allow_inf_nan=False)] | None = None
     top_p: Annotated[float, Field(gt=0, le=1, allow_inf_nan=False)] | None = None
     max_tokens: Annotated[int, Field(ge=1), BeforeValidator(whole_number)] | None = None
@@ -122,7 +126,7 @@ def to_problem(record: Record, source: Source) -> Problem:
     if (fault := _contradiction(fields, language)) is not None:
         raise source.bad(fault, record)
     checker, interactor = _checkers(fields, record, source)
-    return Problem(
+    problem = Problem(
         id=positional_id(record) if fields.id is None else fields.id,
         prompt=fields.prompt,
         language=language,
@@ -138,16 +142,26 @@ def to_problem(record: Record, source: Source) -> Problem:
         in_process=fields.in_process is True,
         prompt_is_code=fields.prompt_is_code is True,
         solution=fields.solution,
-        limits=LimitOverrides(cpu_s=fields.time_limit, memory_mb=fields.memory_limit),
+        limits=LimitOverrides(fields.time_limit, fields.memory_limit, fields.process_limit),
         stop=tuple(fields.stop or ()),
         sampling=SamplingOverrides(fields.temperature, fields.top_p, fields.max_tokens, fields.system_prompt),
         concept=fields.concept,
         checker=checker,
         interactor=interactor,
     )
+    try:
+        return problem if fields.project is None else read_project(problem, fields.project, source)
+    except ValueError as error:
+        raise source.bad(str(error), record) from None
 
 
 def _language(fields: ProblemRecord, record: Record, source: Source) -> Language:
+    if fields.language is None and fields.project is not None:
+        endings = (PurePosixPath(path).suffix.removeprefix(".") for path in fields.project.editable)
+        named = [NAMES[ending] for ending in sorted(endings, key="h".__eq__) if ending in NAMES]  # C++ has headers too
+        if not named:
+            raise source.bad("the endings of 'project.editable' show no language; add 'language'", record)
+        return named[0]
     if fields.language is None:
         return Language.CPP if fields.tests is None else Language.PYTHON
     language = NAMES.get(fields.language.strip().lower())
@@ -163,6 +177,8 @@ def _contradiction(fields: ProblemRecord, language: Language) -> str | None:
     test_keys = [key for key in TEST_KEYS if getattr(fields, key) is not None]
     if len(test_keys) > 1:
         return f"both {test_keys[0]!r} and {test_keys[1]!r}; keep the one that is to decide"
+    if fields.project is not None and fields.prompt_is_code:
+        return "both 'project' and 'prompt_is_code'; write the task in words, and put the code into the project's files"
     if fields.stdin is not None and fields.cases is not None:
         return "both 'stdin' and 'cases'; move it into the cases"
     if fields.checker is not None or fields.interactor is not None:
@@ -196,7 +212,7 @@ _WITH_TOLERANCE = (Match.NUMERIC, Match.FLOATS, Match.FRACTIONS)
 _REQUIRED_KEYS = {
     "entry_point": ("tests", "command"),
     "framework": ("tests",),
-    "in_process": ("tests",),
+    "in_process": ("tests", "project"),
     "checker": ("cases", "expected_output", "stdin"),
     "interactor": ("cases", "expected_output", "stdin"),
     "files": ("command",),

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
 from halo_forge.errors import UserError, quote_path
+from halo_forge.project import Tree
 from halo_forge.types import JSONObject
 
 
@@ -56,12 +58,16 @@ class Source:
         error: `ProblemFileError` or `SampleFileError`.
         columns: the keys that the reader of the records knows. They show which row of a spreadsheet is its header.
         notes: gets a line for each guess that was made while the file was read.
+        folder: the real path of the file's directory; ``None`` if the records are in no file of the user's.
+        trees: the directories of projects that its records have named.
     """
 
     name: str
     error: type[UserError]
     columns: frozenset[str] = frozenset()
     notes: list[str] = field(default_factory=list, compare=False)
+    folder: Path | None = None
+    trees: dict[Path, Tree] = field(default_factory=dict, compare=False)
 
     def bad(self, what: str, where: int | Item | None = None) -> UserError:
         """An error with the message `what`, about a line, an item or the whole file."""

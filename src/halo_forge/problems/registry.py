@@ -22,6 +22,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from importlib import metadata, resources
+from pathlib import Path
 from typing import Any
 
 from halo_forge import __version__
@@ -34,6 +35,7 @@ from halo_forge.problems.rows import FORMATS
 from halo_forge.problems.selection import ALL, Selection
 from halo_forge.types import JSONObject, Problem
 
+SET_FILE = "problems.jsonl"  # of a set that is a directory, because it has trees
 _PLUGIN_SETS, _PLUGIN_FORMATS = "halo_forge.problems", "halo_forge.formats"
 
 
@@ -169,9 +171,14 @@ def _columns() -> frozenset[str]:
 def _read_file(path: str, selection: Selection) -> ProblemSet:
     source = Source(path, ProblemFileError, _columns())
     if os.path.isdir(path):
-        packages = kattis.load(_safe_name(os.path.basename(os.path.abspath(path))), source, selection)
+        name = _safe_name(os.path.basename(os.path.abspath(path)))
+        packages = kattis.load(name, source, selection)
         if packages is not None:
             return packages
+        if os.path.isfile(inside := os.path.join(path, SET_FILE)):
+            return replace(_read_file(inside, selection), name=name, source=path)
+    if os.path.isfile(path):
+        source = replace(source, folder=Path(path).absolute().parent.resolve())
     known = [*names(), *(name for name in BENCHMARKS if ":" not in name)]
     with open_file(path, source, known) as stream:
         return _build(stem(path), path, read_records(stream, source), source, selection)

@@ -20,7 +20,7 @@ from halo_forge.problems.datasets.shapes import SHAPES, USUAL, Shape, first, sha
 from halo_forge.problems.datasets.unpack import is_source, plain
 from halo_forge.problems.files import Record, Source
 from halo_forge.problems.findings import Findings, is_like_tests
-from halo_forge.types import JSONObject, LimitOverrides, Limits, Problem, TestStyle
+from halo_forge.types import JSONObject, Limits, Problem, TestStyle
 
 JUDGING_KEYS = convert.JUDGING_KEYS
 _SOURCE = Source("judge", UserError)
@@ -135,7 +135,7 @@ def _with_limits(problem: Problem, of_benchmark: Limits, settings: JSONObject) -
     cpu_s = settings.get("time_limit", None if of_benchmark.cpu_s == usual.cpu_s else of_benchmark.cpu_s)
     memory = settings.get("memory_limit", None if of_benchmark.memory_mb == usual.memory_mb else of_benchmark.memory_mb)
     own = problem.limits
-    return replace(problem, limits=LimitOverrides(own.cpu_s or cpu_s, own.memory_mb or memory))
+    return replace(problem, limits=replace(own, cpu_s=own.cpu_s or cpu_s, memory_mb=own.memory_mb or memory))
 
 
 def _refuse_unread_tests(record: Record) -> None:

@@ -20,7 +20,8 @@ from dataclasses import dataclass
 from halo_forge.errors import JudgeError
 from halo_forge.raft.enums import Dropped, Keep
 from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
-from halo_forge.verifiers.extract import as_answered, extract_code
+from halo_forge.verifiers.extract import Refusal, as_answered, extract_code
+from halo_forge.verifiers.project.edits import edited_files
 
 NOTHING = 0.0  # does not compile
 WARNED = 0.3  # compiles with warnings
@@ -45,7 +46,7 @@ def reward(verdict: Verdict) -> float:
             return RIGHT
         case Outcome.WRONG_ANSWER:
             return RAN
-        case Outcome.COMPILE_ERROR | Outcome.NO_CODE:
+        case Outcome.COMPILE_ERROR | Outcome.NO_CODE | Outcome.BAD_EDIT:
             return NOTHING
         case _:
             return WARNED if verdict.warned else CLEAN
@@ -58,14 +59,21 @@ _HASH_COMMENT = re.compile(r"(?m)^\s*#(?!include|define|if|endif|else|pragma)[^\
 
 def normalised_program(problem: Problem, sample: Sample) -> str | None:
     """The normalised program of an answer; ``None`` if it contains no code."""
+    if problem.project is not None:
+        files = edited_files(problem, sample)
+        if isinstance(files, Refusal):
+            return None
+        return "\n".join(f"{path}\n{_normalised(text, problem.language)}" for path, text in sorted(files.items()))
     problem = as_answered(problem, sample)
     if sample.form is SampleForm.COMPLETION:
         code: str | None = problem.prompt + sample.text
     else:
         code = extract_code(sample.text, problem.language.value, problem.entry_point)
-    if code is None:
-        return None
-    return _python(code) if problem.language is Language.PYTHON else _without_comments(code, problem.language)
+    return None if code is None else _normalised(code, problem.language)
+
+
+def _normalised(code: str, language: Language) -> str:
+    return _python(code) if language is Language.PYTHON else _without_comments(code, language)
 
 
 def _python(code: str) -> str:

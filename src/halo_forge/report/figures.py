@@ -48,6 +48,7 @@ _OUTCOMES = {
     Outcome.OUTPUT_LIMIT: "#cc9ac7",
     Outcome.COMPILE_ERROR: "#0072b2",
     Outcome.NO_CODE: "#8a939c",
+    Outcome.BAD_EDIT: "#56b4e9",
     Outcome.JUDGE_ERROR: "#c4161c",
 }
 

@@ -25,12 +25,14 @@ OUTCOME_MEANINGS = {
     Outcome.OUTPUT_LIMIT: "printed too much",
     Outcome.COMPILE_ERROR: "did not compile",
     Outcome.NO_CODE: "no code in the answer",
+    Outcome.BAD_EDIT: "its edit could not be applied",
     Outcome.JUDGE_ERROR: "NOT JUDGED: our fault or the machine's, in no rate",
 }
 OUTCOME_STYLES = dict.fromkeys(Outcome, "yellow") | {
     Outcome.ACCEPTED: "green",
     Outcome.COMPILE_ERROR: "magenta",
     Outcome.NO_CODE: "magenta",
+    Outcome.BAD_EDIT: "magenta",
     Outcome.JUDGE_ERROR: "bold red",
 }
 Again = Callable[[Mapping[str, str | None]], str]

@@ -147,6 +147,9 @@ def open_judging(
 
 def _check_commands(problems: ProblemSet, verifier_name: str) -> None:
     """Check that the chosen verifier runs the commands that problems bring along."""
+    project = next((problem.id for problem in problems.problems if problem.project is not None), None)
+    if project is not None and verifier_name != AUTO:
+        raise UserError(f"problem '{project}' is a project with its own commands; leave --verifier out")
     own = [problem.id for problem in problems.problems if problem.custom is not None]
     if own and verifier_name not in (AUTO, CUSTOM):
         raise UserError(

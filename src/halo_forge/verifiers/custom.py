@@ -64,7 +64,7 @@ class CustomVerifier:
             detail = f"{report.get('detail', '')}\n{detail}"
         if outcome is Outcome.ACCEPTED and passed != total:
             raise JudgeError(f"the command accepts an answer that passes {passed} of {total} tests")
-        compiled = outcome not in (Outcome.COMPILE_ERROR, Outcome.NO_CODE)
+        compiled = outcome not in (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.BAD_EDIT)
         return verdict.build(
             outcome, compiled=compiled, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=total
         )

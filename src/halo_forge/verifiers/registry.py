@@ -24,6 +24,7 @@ from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.compiled import CompiledVerifier
 from halo_forge.verifiers.custom import CustomVerifier
 from halo_forge.verifiers.extract import as_answered
+from halo_forge.verifiers.project.verifier import ProjectVerifier
 from halo_forge.verifiers.python import PythonVerifier
 from halo_forge.verifiers.toolchain import CompiledLanguage, installed_tools
 
@@ -33,11 +34,12 @@ class AutoVerifier:
 
     name = "auto"
 
-    def __init__(self, custom: Verifier, by_language: Mapping[Language, Verifier]) -> None:
+    def __init__(self, custom: Verifier, projects: ProjectVerifier, by_language: Mapping[Language, Verifier]) -> None:
         """Combine verifiers; `custom` judges the problems that bring a command."""
         self._custom = custom
+        self._projects = projects
         self.by_language = by_language
-        self._prepared: set[Language] = set()
+        self._prepared: dict[Language, Mapping[str, str]] = {}  # with the versions of their tools
         self._preparing = threading.Lock()
 
     @property
@@ -49,11 +51,14 @@ class AutoVerifier:
         versions: dict[str, str] = {}
         needed = {language: verifier for language, verifier in self.by_language.items() if language in languages}
         for name, verifier in {verifier.name: verifier for verifier in needed.values()}.items():
-            versions |= verifier.prepare(frozenset(language for language, v in needed.items() if v.name == name))
-        self._prepared |= languages
+            its_languages = frozenset(language for language, v in needed.items() if v.name == name)
+            versions |= (found := verifier.prepare(its_languages))
+            self._prepared |= dict.fromkeys(its_languages, found)
         return versions
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        if problem.project is not None:
+            return self._projects.verify(problem, sample, self._prepared.get(problem.language, {}))
         if (answered := as_answered(problem, sample)) is not problem:
             self._prepare_for_answer(answered.language)
             problem = answered
@@ -139,7 +144,7 @@ def _auto(context: JudgeContext) -> AutoVerifier:
     for name, specs in TOOLCHAINS.items():
         verifier = _toolchain(name, context)
         by_language = {**{spec.language: verifier for spec in specs}, **by_language}
-    return AutoVerifier(CustomVerifier(context, _tools), by_language)
+    return AutoVerifier(CustomVerifier(context, _tools), ProjectVerifier(context, _tools), by_language)
 
 
 VERIFIERS: Mapping[str, Callable[[JudgeContext], Verifier]] = {

@@ -126,8 +126,12 @@ def program_digest(problem: Problem, sample: Sample) -> str | None:
 
     It has 32 hexadecimal digits. Samples with the same digest answer the same problem with exactly the same program, in
     the same form, so the program is joined with the problem in the same way. If the problem brings its own command, the
-    digest covers the whole answer, because the command can read it. So it does if the answer chooses its language.
+    digest covers the whole answer, because the command can read it. So it does if the answer chooses its language,
+    and for a project.
     """
+    if problem.project is not None:  # the edits of earlier tries count too
+        answers = (problem.id, sample.form, *(turn.answer for turn in problem.history), sample.text)
+        return hashlib.sha256(ascii(answers).encode()).hexdigest()[:32]
     answered = as_answered(problem, sample)
     program = extract_program(answered, sample)
     if isinstance(program, Refusal):

@@ -1,0 +1,104 @@
+"""Reads the key ``project`` of halo-forge's own format (docs/projects.md).
+
+A record may come from a stranger: from the hub, or in a request to the server. So a ``tree`` that is given as text has
+to lie in the folder of its own file. Only a Python caller can name any other one, with a `pathlib.Path`.
+"""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from pathlib import Path, PurePosixPath
+from typing import Annotated
+
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
+
+from halo_forge.errors import closest, quote, quote_path
+from halo_forge.problems.fields import Characters, Text
+from halo_forge.problems.projects.prompt import project_prompt, whole_files
+from halo_forge.problems.projects.tree import read_tree
+from halo_forge.problems.records import Source
+from halo_forge.project import Project, Tree, is_inside, matches
+from halo_forge.types import Problem
+
+_Texts = Annotated[list[Text], BeforeValidator(lambda value: [value] if isinstance(value, str) else value)]
+
+
+class ProjectRecord(BaseModel):
+    """A project. Unknown keys are an error, because ignoring one would give wrong verdicts."""
+
+    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
+
+    editable: Annotated[_Texts, Field(min_length=1)]
+    test: Text
+    tree: str | Path | None = None
+    files: dict[str, Characters] | None = None
+    show: _Texts | None = None
+    build: Text | None = None
+    expected_tests: _Texts | None = None
+    reference: dict[str, Characters] | None = None
+
+
+def with_project(problem: Problem, project: Project, shown: tuple[str, ...] = ()) -> Problem:
+    """The problem with a project. Its prompt, which was the task alone, then also shows the files."""
+    solution = problem.solution or whole_files(project.reference) or None
+    return replace(problem, project=project, prompt=project_prompt(problem.prompt, project, shown), solution=solution)
+
+
+def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Problem:
+    """The problem with the project that the key describes.
+
+    Raises:
+        ValueError: it is invalid; the message says why and what to do.
+    """
+    project = Project(
+        tree=Tree() if fields.tree is None else _tree(fields.tree, source),
+        editable=_plain(fields.editable),
+        test=fields.test,
+        build=fields.build,
+        files=fields.files or {},
+        expected_tests=tuple(dict.fromkeys(fields.expected_tests or ())),
+        reference=fields.reference or {},
+    )
+    shown = _plain(fields.show or [])
+    _check(project, shown)
+    return with_project(problem, project, shown)
+
+
+def _plain(paths: list[str]) -> tuple[str, ...]:
+    return tuple(path.removeprefix("./") for path in paths)
+
+
+def _tree(named: str | Path, source: Source) -> Tree:
+    if isinstance(named, Path):
+        directory = Path(os.path.realpath(named))
+    elif source.folder is None:
+        raise ValueError("'project.tree' is a text, but this problem is in no file; give a pathlib.Path, or 'files'")
+    else:
+        directory = Path(os.path.realpath(source.folder / named))
+        if source.folder not in directory.parents:  # the folder itself holds this file, with its references
+            raise ValueError(
+                f"'project.tree' {quote_path(named)} is not a directory inside this file's folder; move it"
+            )
+    if directory not in source.trees:
+        source.trees[directory] = read_tree(directory)
+    return source.trees[directory]
+
+
+def _check(project: Project, shown: tuple[str, ...]) -> None:
+    named = {"editable": project.editable, "show": shown, "files": project.files, "reference": project.reference}
+    for key, group in named.items():
+        if (path := next((path for path in group if not is_inside(path) or "**" in path), None)) is not None:
+            raise ValueError(f"{quote(path)} in 'project.{key}' is no path inside the project; write one like src/*.c")
+    paths = project.paths()
+    directories = {str(parent) for path in (*paths, *project.reference) for parent in PurePosixPath(path).parents}
+    for key, group in named.items():
+        if (path := next((path for path in group if path in directories), None)) is not None:
+            raise ValueError(f"{quote(path)} in 'project.{key}' is a directory; name files, such as {path}/*")
+    for pattern in shown:
+        if not any(matches(path, pattern) for path in paths):
+            meant = closest(pattern, paths)
+            advice = "check the path" if meant is None else f"did you mean {quote(meant)}?"
+            raise ValueError(f"the project has no file {quote(pattern)} to show; {advice}")
+    if not project.expected_tests and not project.reference:
+        raise ValueError("'project' does not say which tests have to pass; add 'expected_tests' or a 'reference'")

@@ -1,0 +1,44 @@
+"""The prompt of a project: the task, the files, and how to answer. `halo_forge.verifiers.project.edits` reads that."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from pathlib import PurePosixPath
+
+from halo_forge.languages import NAMES
+from halo_forge.project import Project, matches
+
+_WHOLE = "For each file that you change, write its path on a line, and below it the whole new file in a code block."
+_EDITS = """To change only a part of a file, write its path and then a block like this, whose first half quotes it:
+
+<<<<<<< SEARCH
+the lines as they are
+=======
+the new lines
+>>>>>>> REPLACE"""
+
+
+def project_prompt(task: str, project: Project, shown: Iterable[str] = ()) -> str:
+    """The whole prompt. It has the editable files, and the other files that fit a path or pattern of `shown`."""
+    patterns, paths = tuple(shown), project.paths()
+    editable = [path for path in paths if project.is_editable(path)]
+    others = [path for path in paths if path not in editable and any(matches(path, one) for one in patterns)]
+    parts = [task.strip()]
+    for heading, group in (("These files are only for you to read:", others), ("The files to work on:", editable)):
+        if group:
+            parts += [heading, whole_files({path: str(project.text(path)) for path in group})]
+    allowed = f"You may change or create only {', '.join(project.editable)}."
+    return "\n\n".join([*parts, f"{allowed} {_WHOLE} {_EDITS}"])
+
+
+def whole_files(files: Mapping[str, str]) -> str:
+    """Files as the prompt shows them, which is also an answer that writes them."""
+    return "\n\n".join(_fenced(path, text) for path, text in files.items())
+
+
+def _fenced(path: str, text: str) -> str:
+    text = text.removeprefix("\ufeff").replace("\r\n", "\n").removesuffix("\n")
+    fence = "`" * max([3, *(len(run) + 1 for run in re.findall("`{3,}", text))])
+    language = NAMES.get(PurePosixPath(path).suffix.removeprefix("."))
+    return f"{path}\n{fence}{language or ''}\n{text}\n{fence}"

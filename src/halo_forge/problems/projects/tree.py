@@ -1,0 +1,59 @@
+"""Reads a directory into a `Tree`.
+
+A tree is shown to a model and to its programs, so nothing outside the directory is read: a link is followed only to a
+file inside it. Empty directories are not kept.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Iterator
+from pathlib import Path
+
+from halo_forge.errors import quote_path
+from halo_forge.project import Tree, is_inside
+
+MAX_FILES = 20_000
+MAX_MB = 256
+# History and bytecode may hold a solution. The others are installed, not a part of the project.
+LEFT_OUT = frozenset({".git", ".hg", ".svn", "__pycache__", ".pytest_cache", ".DS_Store", "node_modules", ".venv"})
+
+
+def read_tree(directory: Path, left_out: Collection[str] = LEFT_OUT) -> Tree:
+    """The files below a directory, without the files and directories that have a name of `left_out`.
+
+    Raises:
+        ValueError: it can't be read or is too large; the message says why and what to do.
+    """
+    try:
+        return _read(Path(os.path.realpath(directory)), left_out)
+    except OSError as error:
+        raise ValueError(f"{quote_path(str(error.filename))} cannot be read: {error.strerror}; check it") from None
+
+
+def _read(root: Path, left_out: Collection[str]) -> Tree:
+    found: dict[str, Path] = {}
+    size = 0
+    for file in _files(root, root, left_out):
+        path = file.relative_to(root).as_posix()
+        if not is_inside(path):
+            raise ValueError(f"the name of {quote_path(path)} has a character that is no text; rename it")
+        found[path] = file
+        size += file.stat().st_size
+        if len(found) > MAX_FILES or size > MAX_MB * 1024 * 1024:
+            limit = f"{MAX_FILES} files" if len(found) > MAX_FILES else f"{MAX_MB} MB"
+            raise ValueError(f"{quote_path(str(root))} has more than {limit}; remove what the tests do not need")
+    executable = frozenset(path for path, file in found.items() if file.stat().st_mode & 0o100)
+    return Tree({path: file.read_bytes() for path, file in found.items()}, executable)
+
+
+def _files(directory: Path, root: Path, left_out: Collection[str]) -> Iterator[Path]:
+    for entry in sorted(directory.iterdir()):
+        if entry.name in left_out:
+            continue
+        if entry.is_symlink() and not (entry.is_file() and entry.resolve().is_relative_to(root)):
+            raise ValueError(f"the link {quote_path(str(entry))} leads to no file of the tree; put a copy in its place")
+        if entry.is_dir():
+            yield from _files(entry, root, left_out)
+        elif entry.is_file():
+            yield entry

@@ -1,0 +1,201 @@
+"""Judges an answer to a project: it passes if a report says that every expected test passed.
+
+A failure is the model's only if the project works on this machine. Its reference shows that. Without one, a failure
+that looks like the machine's is compared with a run of the untouched project.
+
+Limits: tests and answer share a process, so an answer that tries to can forge a report.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import threading
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from pathlib import Path, PurePosixPath
+
+from halo_forge import __version__
+from halo_forge.cache import cache_path, cached_directory
+from halo_forge.errors import JudgeError, quote
+from halo_forge.project import Project
+from halo_forge.sandbox.base import ResourceLimits
+from halo_forge.sandbox.environment import MEBIBYTE, speedups_enabled
+from halo_forge.types import Outcome, Problem, Sample, Verdict
+from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
+from halo_forge.verifiers.caches import cache_error
+from halo_forge.verifiers.extract import Refusal
+from halo_forge.verifiers.interpreter import own_interpreter
+from halo_forge.verifiers.project import messages
+from halo_forge.verifiers.project.command import TestRun, project_command
+from halo_forge.verifiers.project.edits import edited_files
+from halo_forge.verifiers.project.reports import Status, results_of
+
+_BUILD_AND_TEST_S = 55.0  # beyond the run's limit for a program, which makes a minute by default
+_TMP_MB = 1024  # beyond the tree
+_CACHE, _PASSED = "references", "passed.json"
+
+
+class ProjectVerifier:
+    """Judges projects, in any language. Safe to use from several threads at once."""
+
+    def __init__(self, context: JudgeContext, tools: Callable[[], tuple[tuple[Path, ...], str]]) -> None:
+        """`tools` returns the directories and the search path of the tools that commands may use."""
+        self._context = context
+        self._tools = tools
+        self._python = own_interpreter() if context.python is None else context.python
+        self._locks = defaultdict[str, threading.Lock](threading.Lock)
+        self._of_reference: dict[str, Sequence[str] | str] = {}  # the tests that it passes, or why it fails
+        self._faults: dict[str, set[str]] = {}  # of the untouched project
+
+    def verify(self, problem: Problem, sample: Sample, versions: Mapping[str, str]) -> Verdict:
+        """See `Verifier.verify`. `versions` are those of the tools of the problem's language."""
+        project, builder = _project(problem), VerdictBuilder(sample)
+        key = self._key(problem, versions)
+        expected = self._expected(problem, key) if project.reference else project.expected_tests
+        files = edited_files(problem, sample)
+        if isinstance(files, Refusal):
+            return builder.build(files.outcome, compiled=False, detail=files.detail, errors=files.detail)
+        run = self._run(problem, files)
+        verdict = _verdict(run, project, expected, self._limits(problem), builder)
+        if not verdict.passed and (faults := _signs_of_a_fault(run, project, expected)):
+            if project.reference:  # the machine may have changed since it passed
+                self._expected(problem, key, trusts_cache=False)
+            elif shared := faults & self._faults_untouched(problem):
+                raise JudgeError(f"the project does not work here, with or without this answer: {min(shared)}")
+        return verdict
+
+    def _key(self, problem: Problem, versions: Mapping[str, str]) -> str:
+        """What the reference's verdict depends on."""
+        machine = (__version__, self._context.sandbox.tier, versions, self._python.version, self._python.packages)
+        content = (problem.hash, _project(problem).reference, self._limits(problem), machine)
+        return hashlib.sha256(ascii(content).encode()).hexdigest()
+
+    def _expected(self, problem: Problem, key: str, *, trusts_cache: bool = True) -> Sequence[str]:
+        """The tests that have to pass, once the reference has passed them.
+
+        Raises:
+            JudgeError: it does not.
+        """
+        with self._locks[key]:
+            if key not in self._of_reference:
+                if trusts_cache and speedups_enabled():
+                    with suppress(OSError, ValueError):
+                        return list(json.loads((cache_path(_CACHE, key) / _PASSED).read_bytes()))
+                self._of_reference[key] = found = self._try_reference(problem)
+                if not isinstance(found, str):
+                    with suppress(JudgeError):  # only time is lost
+                        cached_directory(_CACHE, key, lambda path: _store(found, path), cache_error)
+        if isinstance(found := self._of_reference[key], str):
+            raise JudgeError(found)
+        return found
+
+    def _try_reference(self, problem: Problem) -> Sequence[str] | str:
+        project = _project(problem)
+        run = self._run(problem, project.reference)
+        ran = dict.fromkeys(test.name for test in run.tests if test.status is not Status.SKIPPED)
+        expected = project.expected_tests or tuple(ran)
+        verdict = _verdict(run, project, expected, self._limits(problem), VerdictBuilder(Sample(problem.id, 0, "")))
+        if verdict.passed and (project.expected_tests or run.execution.exit_code == 0):
+            return expected
+        cause = min(_signs_of_a_fault(run, project, expected), default=verdict.outcome.replace("_", " "))
+        if verdict.passed:
+            cause = f"exit status {run.execution.exit_code}"
+        return shorten(f"the project's own reference fails here: {cause}\n{verdict.detail or run.output}")
+
+    def _faults_untouched(self, problem: Problem) -> set[str]:
+        with self._locks[problem.hash]:
+            if problem.hash not in self._faults:
+                project = _project(problem)
+                self._faults[problem.hash] = _signs_of_a_fault(self._run(problem, {}), project, project.expected_tests)
+        return self._faults[problem.hash]
+
+    def _run(self, problem: Problem, changed: Mapping[str, str]) -> TestRun:
+        tools, path = self._tools()
+        python = self._python
+        if python.packages is not None:
+            path = f"{python.executable.parent}:{path}"
+        env = {**python.env, "PATH": path, "PYTHON": str(python.executable), "PYTHONDONTWRITEBYTECODE": "1"}
+        read_only = tuple(dict.fromkeys([*python.read_only, *tools]))
+        command = project_command(_project(problem), changed, self._limits(problem), read_only, env)
+        return TestRun.of(self._context.run(command))
+
+    def _limits(self, problem: Problem) -> ResourceLimits:
+        """Limits for building and testing together, unless the problem sets its own."""
+        own, usual, compiling = problem.limits, self._context.limits, self._context.compile_limits()
+        tree_mb = sum(map(len, _project(problem).tree.files.values())) // MEBIBYTE
+        return replace(
+            compiling,
+            cpu_s=_BUILD_AND_TEST_S + usual.cpu_s if own.cpu_s is None else own.cpu_s,
+            memory_mb=max(compiling.memory_mb, usual.memory_mb) if own.memory_mb is None else own.memory_mb,
+            processes=compiling.processes if own.processes is None else own.processes,
+            tmp_mb=_TMP_MB + tree_mb,
+            address_space=False,
+        )
+
+
+def _project(problem: Problem) -> Project:
+    assert problem.project is not None
+    return problem.project
+
+
+def _store(tests: Sequence[str], directory: Path) -> None:
+    (directory / _PASSED).write_text(json.dumps(tests))
+
+
+def _verdict(
+    run: TestRun, project: Project, expected: Sequence[str], limits: ResourceLimits, builder: VerdictBuilder
+) -> Verdict:
+    results = results_of(expected, run.tests)
+    failed = [test for test in results if test.status is not Status.PASSED]
+    none_ran = all(test.status is Status.MISSING for test in results)
+    ended = failure(run.execution, limits)
+    # A test file that can't be loaded is reported under a name that nobody expects.
+    not_loaded = [test.message for test in run.tests if test.status is Status.FAILED and none_ran]
+    output = "\n".join([*not_loaded, run.output]).strip()
+    if none_ran and not run.tests and not run.report.startswith("<"):
+        output = f"{output}\n{run.report}".strip()
+    limit = "" if ended is None or run.execution.killed_by is None else f"the commands {ended[1]}\n"
+    if not run.built or (none_ran and not limit and messages.says_not_compiled(output)):
+        errors = limit + messages.compiler_errors(output, project)
+        return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=limit + output, errors=errors)
+    build = partial(builder.build, compiled=True, cpu_s=run.execution.cpu_s, total=len(results))
+    if ended is not None and limit:
+        return build(ended[0], detail=limit + run.output, errors=limit, passed=0)
+    if results and not failed:
+        return build(Outcome.ACCEPTED, passed=len(results))
+    if run.is_report_cut:
+        return build(Outcome.OUTPUT_LIMIT, detail="the report of the tests is too long", passed=0)
+    crash = Outcome.RUNTIME_ERROR if ended is None else ended[0]
+    if none_ran:
+        detail = f"no test was reported (exit status {run.execution.exit_code})\n"
+        return build(crash, detail=detail + output, errors=detail + messages.compiler_errors(output, project), passed=0)
+    has_ended_early = any(test.status is Status.MISSING for test in failed)
+    return build(
+        crash if has_ended_early else Outcome.RUNTIME_ERROR if messages.crashed(failed[0]) else Outcome.WRONG_ANSWER,
+        detail=messages.failure_details(failed, len(results)) + (f"\n\n{run.output}" if has_ended_early else ""),
+        errors=messages.failed_tests(failed, len(results)),
+        passed=len(results) - len(failed),
+    )
+
+
+def _signs_of_a_fault(run: TestRun, project: Project, expected: Sequence[str]) -> set[str]:
+    """What in a run may be the fault of the machine or of the problem, in words."""
+    missing = messages.missing_names(f"{run.output}\n{run.report}")
+    signs = {f"{quote(name)} is missing" for name in missing if not _is_for_the_answer(name, project)}
+    if run.execution.exit_code == 0 and not run.tests:
+        signs.add("its command 'test' writes no report of a test to $REPORT")
+    elif run.execution.exit_code == 0 or len(run.tests) >= len(expected) > 1:  # so it has not ended early
+        absent = (test for test in results_of(expected, run.tests) if test.status in (Status.MISSING, Status.SKIPPED))
+        signs |= {f"the test {quote(test.name)} is not run" for test in absent}
+    return signs
+
+
+def _is_for_the_answer(missing: str, project: Project) -> bool:
+    """Whether a module or header that was not found may be a file that the answer has to create."""
+    last_names = {PurePosixPath(missing).stem, missing.rpartition(".")[2]}
+    parts = {name for path in project.editable for name in PurePosixPath(path).with_suffix("").parts}
+    return missing.startswith(".") or not last_names.isdisjoint(parts)
