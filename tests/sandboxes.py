@@ -32,15 +32,12 @@ class Forked:
     def __init__(self, cancel: threading.Event) -> None:
         self._inner = BubblewrapSandbox(cancel=cancel)
         self.tier, self.description, self.close = self._inner.tier, self._inner.description, self._inner.close
-        self._kinds: dict[tuple[Path, ...], Zygote] = {}
+        self._kinds: dict[Zygote, Zygote] = {}
 
     def run(self, command: Command) -> Execution:
-        kind = executor(command.read_only)
+        kind = executor(command.read_only, command.hidden)
         assert kind is not None
-        return self._inner.run(replace(command, zygote=self._at_once(kind, command.read_only)))
-
-    def _at_once(self, kind: Zygote, read_only: tuple[Path, ...]) -> Zygote:
-        return self._kinds.setdefault(read_only, replace(kind, min_uses=0))
+        return self._inner.run(replace(command, zygote=self._kinds.setdefault(kind, replace(kind, min_uses=0))))
 
 
 KINDS: dict[str, Callable[[threading.Event], Sandbox]] = {

@@ -7,9 +7,11 @@ import random
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -358,3 +360,16 @@ def test_standard_input_can_be_opened(box: Box, name: str, content: bytes) -> No
 def test_outputs_can_be_opened(box: Box) -> None:
     execution = box.sh("echo 1 >/dev/stdout; echo 2 >>/dev/fd/1; echo 3 >/dev/stderr; sh -c 'echo 4 >/proc/self/fd/2'")
     assert (execution.stdout, execution.stderr) == (b"1\n2\n", b"3\n4\n")
+
+
+def test_what_is_hidden_below_a_visible_directory_cannot_be_read(box: Box) -> None:
+    if box.sandbox.tier is Tier.UNSAFE:
+        pytest.skip("it hides nothing")
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as name:
+        top = Path(name).resolve()
+        top.chmod(0o755)
+        (top / "folder").mkdir()
+        for path in ("shown", "file", "folder/file"):
+            (top / path).write_text(f"{path}\n")
+        script = f"cd {top}; cat shown file folder/file folder/../file; ls folder"
+        assert box.sh(script, read_only=(top,), hidden=(top / "file", top / "folder")).stdout == b"shown\n"

@@ -158,6 +158,8 @@ class Command:
         wants_result: whether to pass a file descriptor for `Execution.result`.
         read_only: host directories outside /usr that the program needs (a toolchain), mounted at the same path. Of
             symbolic links only the links themselves are made.
+        hidden: real paths of files and directories below /usr or `read_only` whose content the program must not see.
+            None of them is below another, or above one of `read_only`.
         env: variables added to PATH, HOME and LC_ALL. Nothing else is inherited.
         zygote: the zygote to fork instead of running the command from its start, if the sandbox supports that. Only
             the time it takes differs. Files that the zygote was started with are not in the fork.
@@ -179,6 +181,7 @@ class Command:
     uses_server: bool = False
     niceness: int = 0
     streams: tuple[int, int] | None = None
+    hidden: tuple[Path, ...] = ()
 
     @property
     def input(self) -> bytes | tuple[int, int]:

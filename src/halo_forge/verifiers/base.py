@@ -76,7 +76,7 @@ class JudgeContext:
         """
         kills_before = proc.oom_kills_before()
         execution = self.sandbox.run(
-            command if command.zygote else replace(command, zygote=executor(command.read_only))
+            command if command.zygote else replace(command, zygote=executor(command.read_only, command.hidden))
         )
         if execution.killed_by is None and execution.signal == SIGKILL and proc.oom_kills() > kills_before:
             raise JudgeError("the machine ran out of memory and the kernel killed the program")

@@ -114,7 +114,7 @@ _LIMITS = ResourceLimits(cpu_s=60, memory_mb=1024, output_bytes=65536, file_mb=1
 
 
 @functools.cache  # unbounded: evicting an entry would leave its processes waiting and restart its count of uses
-def executor(read_only: tuple[Path, ...]) -> Zygote | None:
+def executor(read_only: tuple[Path, ...], hidden: tuple[Path, ...] = ()) -> Zygote | None:
     """The prestarted process for commands that see these directories; ``None`` if Python can't run in the sandbox."""
     interpreter = Path(os.path.realpath(sys.executable))
     try:
@@ -131,6 +131,7 @@ def executor(read_only: tuple[Path, ...]) -> Zygote | None:
         limits=_LIMITS,
         files={_ARCHIVE: zipped(bytecode(ZYGOTE_PACKAGE, ZYGOTE))},
         read_only=read_only,
+        hidden=hidden,
         env=env,
     )
     return Zygote(start, runs_programs=True, own_mounts=mounted, min_uses=3)

@@ -23,7 +23,7 @@ _PROC = ("cpuinfo", "filesystems", "loadavg", "meminfo", "stat", "uptime", "vers
 Entries = dict[Path, tuple[Path, int]]  # path in the view -> real path, access
 
 
-def shared_entries(directory: ZygoteDirectory, read_only: Iterable[Path]) -> Entries:
+def shared_entries(directory: ZygoteDirectory, read_only: Iterable[Path], hidden: Iterable[Path] = ()) -> Entries:
     """What all forks of a zygote see.
 
     Raises:
@@ -41,8 +41,9 @@ def shared_entries(directory: ZygoteDirectory, read_only: Iterable[Path]) -> Ent
         show(path)
         real = entries[path][0]
         if not real.is_symlink():
-            for hidden in visible.hidden_below(real):
-                entries[hidden] = entries[path / hidden.relative_to(real)] = empty
+            for below in visible.hidden_below(real):
+                entries[below] = entries[path / below.relative_to(real)] = empty
+    entries |= dict.fromkeys(hidden, empty)
     for path in filter(os.path.exists, (Path("/etc", name) for name in visible.ETC)):
         show(path, keep_link=False)
     for name in visible.NAME_SERVICE:

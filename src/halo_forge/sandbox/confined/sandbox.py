@@ -94,7 +94,7 @@ class ConfinedSandbox:
         """Run `command`; see `Sandbox.run`."""
         kind = command.zygote
         if kind is None or kind.runs_programs or not speedups_enabled():
-            kind, command = executor(command.read_only), replace(command, uses_server=False)
+            kind, command = executor(command.read_only, command.hidden), replace(command, uses_server=False)
         for _ in range(_MAX_ATTEMPTS):
             try:
                 return self._run_forked(command, kind)

@@ -31,12 +31,12 @@ _CLEAN_UP_TIMEOUT_S = 120.0  # to remove a job's files from a slow disk
 
 
 @functools.cache
-def executor(read_only: tuple[Path, ...]) -> Zygote:
+def executor(read_only: tuple[Path, ...], hidden: tuple[Path, ...] = ()) -> Zygote:
     """The zygote whose forks become any program that sees these directories."""
     # It starts outside the sandbox, so the Python of halo-forge will do wherever it is installed.
     env = {"LD_BIND_NOW": "1", **{name: os.environ[name] for name in ("LD_LIBRARY_PATH",) if name in os.environ}}
     argv = (sys.executable, "-I", "-S", "-c", _START, str(Path(__file__).parents[1]), CONTROL_FD)
-    return Zygote(Command(argv, _UNUSED_LIMITS, read_only=read_only, env=env), runs_programs=True)
+    return Zygote(Command(argv, _UNUSED_LIMITS, read_only=read_only, hidden=hidden, env=env), runs_programs=True)
 
 
 @dataclass(slots=True)
@@ -69,7 +69,7 @@ def start_zygote(kind: Zygote, parent: Path, slots: UidSlots | None, landlock: i
         uid = held.enter_context(slots.uid()) if slots else None
         directory = held.enter_context(contextlib.closing(ZygoteDirectory(parent)))
         directory.fill(kind.start.files, uid)
-        settings = _settings(directory, kind.start.read_only, uid, landlock)
+        settings = _settings(directory, kind.start, uid, landlock)
         workdir = str(directory.workdir("job"))
         control, its_control = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         held.enter_context(control).setblocking(False)
@@ -95,12 +95,10 @@ def start_zygote(kind: Zygote, parent: Path, slots: UidSlots | None, landlock: i
         return zygote
 
 
-def _settings(
-    directory: ZygoteDirectory, read_only: tuple[Path, ...], uid: int | None, landlock: int
-) -> dict[str, object]:
-    shared = mounts.shared_entries(directory, read_only)
+def _settings(directory: ZygoteDirectory, start: Command, uid: int | None, landlock: int) -> dict[str, object]:
+    shared = mounts.shared_entries(directory, start.read_only, start.hidden)
     readable = [path for path in mounts.real_paths(shared, READ) if not path.is_relative_to(directory.path)]
-    is_reachable = all(map(mounts.is_open_to_all, (directory.path.parent, *read_only, *readable)))
+    is_reachable = all(map(mounts.is_open_to_all, (directory.path.parent, *start.read_only, *readable)))
     # The monitor writes results into the memory of its callers, through /proc.
     writable = directory.path, Path("/proc"), *mounts.real_paths(shared, DEVICE)
     return {
