@@ -16,8 +16,9 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, computed_fie
 from pydantic_core import PydanticCustomError
 
 from halo_forge.problems.fields import Label
-from halo_forge.types import Caveat, Estimate, JSONObject
+from halo_forge.types import Caveat, Estimate, Feedback, JSONObject
 
+MAX_TRIES = 20
 _MAX = 10**15  # a larger number is a mistake and would break the arithmetic
 _MAX_PROBLEMS = 10_000_000
 _MAX_K_DIGITS = 9  # digits
@@ -46,6 +47,26 @@ class _Part(BaseModel):
     )
 
 
+def _if_any(default: object) -> Any:
+    """A key that is written only by runs with several tries."""
+    return Field(default=default, exclude_if=lambda value: not value)
+
+
+class TryCount(_Part):
+    """Counts for one later try of one problem."""
+
+    n: Count = 0
+    """samples that got this try, and a verdict"""
+    c: Count = 0
+    """those that passed in it"""
+
+    @model_validator(mode="after")
+    def _at_most_n(self) -> Self:
+        if self.c > self.n:
+            raise PydanticCustomError("counts", "counts more samples that passed than were judged")
+        return self
+
+
 class ProblemCount(_Part):
     """Counts for one problem, used to pair runs."""
 
@@ -58,6 +79,8 @@ class ProblemCount(_Part):
     compiled: Count | None = None
     """samples that compiled"""
     category: str | None = None
+    tries: dict[int, TryCount] = _if_any({})
+    """by the number of the try, from 2"""
 
     @model_validator(mode="after")
     def _at_most_n(self) -> Self:
@@ -100,6 +123,24 @@ class TokenCount(_Part):
     """completion tokens that belong to thinking"""
     thinking_cut: Count = 0
     """samples that ended, for any reason, before their thinking did and so have no answer"""
+
+
+class LaterTry(_Part):
+    """The samples that failed in the try before, in this one."""
+
+    samples: Count = 0
+    """samples with a verdict"""
+    passed: Count = 0
+    unscored: Count = 0
+    """samples that could not be judged"""
+    missing: Count = 0
+    """samples that have not got this try yet"""
+    outcomes: dict[str, Count] = {}
+    prompt_tokens: Count | None = None
+    """of the whole conversation up to this try"""
+    completion_tokens: Count | None = None
+    cost: Amount | None = None
+    """US dollars; null without prices"""
 
 
 class Timing(_Part):
@@ -184,6 +225,7 @@ class Intervals(_Part):
     compile_rate: Bounds | None = None
     pass_at_k: dict[int, Bounds | None] = {}
     metrics: dict[str, Bounds | None] = {}
+    pass_after_tries: dict[int, Bounds | None] = _if_any({})
 
 
 class CommonFailure(_Part):
@@ -210,6 +252,10 @@ class Result(_Part):
     """passed / total"""
     pass_at_k: Annotated[dict[int, Rate | None], BeforeValidator(_valid_ks)]
     """k -> mean over problems of the unbiased estimate; null if a problem has fewer than k judged samples"""
+    pass_after_tries: Annotated[dict[int, Rate | None], BeforeValidator(_valid_ks)] = _if_any({})
+    """n -> mean over problems of the share of samples that pass within n tries"""
+    later_tries: dict[int, LaterTry] = _if_any({})
+    """by the number of the try, from 2. The keys that do not name tries are of the first one"""
     by_category: dict[str, CategoryCount] = {}
     timing: Timing = Timing()
     metrics: dict[str, Rate | None] = {}
@@ -256,12 +302,13 @@ class Result(_Part):
 
     @property
     def rates(self) -> dict[str, Estimate]:
-        """Every rate with its interval: ``pass_rate``, ``compile_rate``, ``pass@1``, …, and the metrics."""
+        """Every rate with its interval: ``pass_rate``, ``compile_rate``, ``pass@1``, ``pass_after_2``, metrics."""
         bounds = self.intervals
         found = {
             "pass_rate": (self.pass_rate, bounds.pass_rate),
             "compile_rate": (self.compile_rate, bounds.compile_rate),
             **{f"pass@{k}": (rate, bounds.pass_at_k.get(k)) for k, rate in self.pass_at_k.items()},
+            **{f"pass_after_{n}": (rate, bounds.pass_after_tries.get(n)) for n, rate in self.pass_after_tries.items()},
             **{name: (rate, bounds.metrics.get(name)) for name, rate in self.metrics.items()},
         }
         return {name: self._estimate(*stated) for name, stated in found.items()}
@@ -269,6 +316,27 @@ class Result(_Part):
     def _estimate(self, rate: float | None, bounds: Bounds | None) -> Estimate:
         low, high = (None, None) if bounds is None else bounds
         return Estimate(rate, low, high, 0 if self.total is None else self.total, 0)
+
+    @property
+    def most_tries(self) -> int:
+        """How many tries a sample could have."""
+        tries = self.setting("tries")
+        return tries if type(tries) is int and 1 <= tries <= MAX_TRIES else 1
+
+    @property
+    def feedback(self) -> Feedback:
+        """What the model was told before a later try."""
+        return Feedback.FULL if self.setting("feedback") == Feedback.FULL else Feedback.ERRORS
+
+    @property
+    def all_missing(self) -> int:
+        """`missing`, with the later tries."""
+        return self.missing + sum(later.missing for later in self.later_tries.values())
+
+    @property
+    def all_unscored(self) -> int:
+        """`unscored`, with the later tries."""
+        return self.unscored + sum(later.unscored for later in self.later_tries.values())
 
     @property
     def energy_wh(self) -> float | None:

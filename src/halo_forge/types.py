@@ -360,6 +360,12 @@ class Problem:
             return TestStyle.INTERACTIVE
         return TestStyle.OUTPUT if self.checker is None else TestStyle.CHECKER
 
+    def in_try(self, history: tuple[Turn, ...] = ()) -> Problem:
+        """The problem for a sample with these earlier tries, which may get another one."""
+        posed = object.__new__(type(self))  # `replace` would load tests that are on disk, and lose the hash
+        vars(posed).update(vars(self), hash=self.hash, history=history, wants_errors=True)
+        return posed
+
     @cached_property  # a run asks several times, and tests may have many megabytes
     def hash(self) -> str:
         """SHA-256 (first 16 hex digits) of everything that affects a verdict or a generation.

@@ -60,7 +60,7 @@ def _execute(spec: RunSpec, *, as_json: bool) -> int:
 
 
 def _status(result: Result) -> int:
-    return NOT_DONE if result.missing or result.unscored else 0
+    return NOT_DONE if result.all_missing or result.all_unscored else 0
 
 
 def _show(result: Result, *, as_json: bool, has_page: bool) -> None:
@@ -73,5 +73,7 @@ def _show(result: Result, *, as_json: bool, has_page: bool) -> None:
     console.print()
     console.print(f"result   {result.path}", soft_wrap=True)
     console.print(f"samples  {RunFiles.of(Path(result.path)).samples}", soft_wrap=True)
+    if result.later_tries and (tries := RunFiles.of(Path(result.path)).tries).exists():
+        console.print(f"tries    {tries}/", soft_wrap=True)
     for words, command in next_steps(result, result.path, program(), again, has_page=has_page):
         console.print(f"next     {words}\n         {command}", soft_wrap=True)

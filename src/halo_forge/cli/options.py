@@ -38,6 +38,9 @@ PROMPTS = path_option(
 Prompts = Annotated[str, PROMPTS]
 Verifier = Annotated[str, typer.Option(help="Who judges: auto (by language), or one of `halo-forge verifiers list`.")]
 Ks = Annotated[str | None, typer.Option(metavar="K,K,…", help="Report pass@k for these k.", show_default="1,5,10")]
+Tries = Annotated[
+    int | None, typer.Option(help="Tries a sample: after a failure the model sees its errors.", show_default="1")
+]
 Metrics = Annotated[
     str | None,
     typer.Option(metavar="M,M,…", help="Also pass^K (all of K tries pass) or g-pass@K_TAU (that share of them)."),

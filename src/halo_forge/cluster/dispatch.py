@@ -14,10 +14,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import CancelledError, Future, InvalidStateError
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from halo_forge.errors import Cancelled, HaloForgeError, JudgeError, ToolchainError, first_line
-from halo_forge.types import JSONObject, Language, Problem, Sample, Verdict
+from halo_forge.types import JSONObject, Language, Problem, Sample, Turn, Verdict
 from halo_forge.verifiers.base import Verifier
 from halo_forge.verifiers.registry import judges_by_program
 
@@ -44,6 +44,18 @@ class ProcessorsBusy(Exception):
     """A judge cannot start, or take samples, because others use its processors."""
 
 
+class Answer(NamedTuple):
+    """A sample, with its earlier tries if its run has several. A judge has the problems already."""
+
+    sample: Sample
+    history: tuple[Turn, ...] | None = None
+
+    def problem(self, problems: Mapping[str, Problem]) -> Problem:
+        """The problem as the sample was asked it."""
+        problem = problems[self.sample.problem_id]
+        return problem if self.history is None else problem.in_try(self.history)
+
+
 class RemoteJudge(Protocol):
     """A process on another machine that judges batches of samples."""
 
@@ -64,7 +76,7 @@ class RemoteJudge(Protocol):
             ProcessorsBusy: others use its processors.
         """
 
-    def judge(self, samples: Sequence[Sample]) -> list[Verdict]:
+    def judge(self, answers: Sequence[Answer]) -> list[Verdict]:
         """Judge a batch.
 
         Raises:
@@ -94,7 +106,7 @@ class Cluster(Protocol):
 
 @dataclass(slots=True)
 class _Waiting:
-    sample: Sample
+    answer: Answer
     verdict: Future[Verdict]
     is_alone: bool = False  # a judge was lost with it, so it travels alone in case it is the reason
     lost: list[str] = field(default_factory=list)  # machines that were lost while it was alone
@@ -188,7 +200,7 @@ class ClusterVerifier:
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         """See `Verifier.verify`."""
-        waiting = _Waiting(sample, Future())
+        waiting = _Waiting(Answer(sample, problem.history if problem.wants_errors else None), Future())
         self._asked.add(waiting.verdict)
         self._waiting.put(waiting)
         try:
@@ -296,7 +308,7 @@ class ClusterVerifier:
     def _judge(self, judge: RemoteJudge, batch: Sequence[_Waiting]) -> None:
         started = time.monotonic()
         try:
-            verdicts = judge.judge([waiting.sample for waiting in batch])
+            verdicts = judge.judge([waiting.answer for waiting in batch])
         except ProcessorsBusy:
             self._put_back(batch)
             self._closed.wait(_LOOK_S)

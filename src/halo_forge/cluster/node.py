@@ -14,10 +14,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from halo_forge import __version__
+from halo_forge.cluster.dispatch import Answer
 from halo_forge.errors import HaloForgeError, ToolchainError
 from halo_forge.sandbox.base import Tier
 from halo_forge.sandbox.registry import open_sandbox
-from halo_forge.types import Language, Limits, Problem, Sample, Verdict
+from halo_forge.types import Language, Limits, Problem, Verdict
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.interpreter import find_interpreter
 from halo_forge.verifiers.registry import AUTO, default_judges, open_verifier
@@ -95,10 +96,10 @@ class NodeJudge:
         packages = {} if python is None else dict(python.packages or {})
         return Installation(installed_version(), tools, packages), sandbox.tier
 
-    def judge(self, samples: Sequence[Sample]) -> list[Verdict]:
-        """A verdict for each sample, in order."""
+    def judge(self, answers: Sequence[Answer]) -> list[Verdict]:
+        """A verdict for each answer, in order."""
         return list(
-            self._threads.map(lambda sample: judge(self._verifier, self._problems[sample.problem_id], sample), samples)
+            self._threads.map(lambda one: judge(self._verifier, one.problem(self._problems), one.sample), answers)
         )
 
     def ping(self) -> None:

@@ -22,10 +22,10 @@ import ray
 from ray.exceptions import ActorUnavailableError, GetTimeoutError, RayError, RayTaskError
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
-from halo_forge.cluster.dispatch import BATCHES, JudgeLost, ProcessorsBusy
+from halo_forge.cluster.dispatch import BATCHES, Answer, JudgeLost, ProcessorsBusy
 from halo_forge.cluster.node import Installation, JudgeSettings, NodeJudge, NodeReport, report
 from halo_forge.errors import HaloForgeError, ToolchainError, UserError, first_line, quote
-from halo_forge.types import JSONObject, Problem, Sample, Verdict
+from halo_forge.types import JSONObject, Problem, Verdict
 
 AUTO = "auto"
 _PROCESSORS_PER_JUDGE = 4
@@ -151,10 +151,10 @@ class RayJudge:
             raise ToolchainError(difference)
         return str(tier)
 
-    def judge(self, samples: Sequence[Sample]) -> list[Verdict]:
+    def judge(self, answers: Sequence[Answer]) -> list[Verdict]:
         """See `halo_forge.cluster.dispatch.RemoteJudge`."""
         try:
-            verdicts: list[Verdict] = ray.get(self._actor.judge.remote(samples))
+            verdicts: list[Verdict] = ray.get(self._actor.judge.remote(answers))
         except RayError as error:
             raise JudgeLost(type(error).__name__) from error
         return verdicts

@@ -11,16 +11,14 @@ import os
 import socket
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
-from itertools import groupby
-from operator import attrgetter
 from urllib.parse import urlsplit
 
 import httpx
 
-from halo_forge.cluster.dispatch import JudgeLost, ProcessorsBusy
+from halo_forge.cluster.dispatch import Answer, JudgeLost, ProcessorsBusy
 from halo_forge.cluster.node import Installation, JudgeSettings
 from halo_forge.errors import JudgeError, ToolchainError, UserError, first_line
-from halo_forge.types import JSONObject, Language, Limits, Outcome, Problem, Sample, SampleKey, Verdict
+from halo_forge.types import JSONObject, Language, Limits, Outcome, Problem, SampleKey, Verdict
 from halo_forge.verifiers.registry import AUTO
 
 _CONNECT_S = 10.0
@@ -100,20 +98,22 @@ class ServerJudge:
         self.processors = about["workers"]
         return str(about["sandbox"])
 
-    def judge(self, samples: Sequence[Sample]) -> list[Verdict]:
+    def judge(self, answers: Sequence[Answer]) -> list[Verdict]:
         """See `halo_forge.cluster.dispatch.RemoteJudge`."""
         verdicts: dict[SampleKey, Verdict] = {}
-        by_problem = attrgetter("problem_id")
-        for name, group in groupby(sorted(samples, key=by_problem), by_problem):
-            same = tuple(group)
-            answers = [{"text": sample.text, "form": sample.form} for sample in same]
-            response = self._post("/verdicts", {"problem": asdict(self._problems[name]), "answers": answers})
+        groups: dict[object, list[Answer]] = {}
+        for answer in answers:
+            groups.setdefault((answer.sample.problem_id, answer.history), []).append(answer)
+        for group in groups.values():
+            problem, same = group[0].problem(self._problems), [answer.sample for answer in group]
+            texts = [{"text": sample.text, "form": sample.form} for sample in same]
+            response = self._post("/verdicts", {"problem": asdict(problem), "answers": texts})
             if response.is_error:
                 raise JudgeError(f"{self.machine} refuses it: {response.text}")
             for sample, verdict in zip(same, response.json()["verdicts"], strict=True):
-                own = {"problem_id": name, "index": sample.index, "outcome": Outcome(verdict["outcome"])}
+                own = {"problem_id": problem.id, "index": sample.index, "outcome": Outcome(verdict["outcome"])}
                 verdicts[sample.key] = Verdict(**{**verdict, **own})
-        return [verdicts[sample.key] for sample in samples]
+        return [verdicts[answer.sample.key] for answer in answers]
 
     def answers(self) -> bool | None:
         """See `halo_forge.cluster.dispatch.RemoteJudge`. A server that was started again may be another version."""

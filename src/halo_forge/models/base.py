@@ -87,6 +87,7 @@ class SamplingSettings:
     from_model: tuple[str, ...] | None = None
     # those that are not sent to a server, which applies defaults that it does not show
     left_to_server: tuple[str, ...] | None = None
+    tries: int | None = None  # if there are several, which needs a chat. It decides no text
 
     def __post_init__(self) -> None:
         for name, neutral in OFF.items():  # so that two ways to say "off" are the same run
@@ -123,7 +124,7 @@ class SamplingSettings:
         The protocol is a part of the run's identity itself, because it decides verdicts too.
         """
         shots = None if self.few_shot is None else self.few_shot.identity()
-        named = {**asdict(replace(self, few_shot=None, protocol=None)), "few_shot": shots}
+        named = {**asdict(replace(self, few_shot=None, protocol=None, tries=None)), "few_shot": shots}
         used = {key: value for key, value in named.items() if value is not None or key == "system_prompt"}
         return used | dict.fromkeys(self.left_to_server or ())
 
@@ -187,11 +188,12 @@ def omitted_settings(sampler: Sampler) -> tuple[str, ...]:
 
 
 def sample_seed(run_seed: int, problem: Problem, index: int) -> int:
-    """The seed of one sample. It depends only on the run's seed, the problem and the index.
+    """The seed of one sample. It depends only on the run's seed, the problem, the index and the try.
 
     Seeds of one problem are consecutive, because llama.cpp gives request ``seed + i`` to the i-th of ``n`` choices.
     """
-    digest = hashlib.sha256(f"{run_seed}\0{problem.id}\0{problem.hash}".encode()).digest()
+    later = f"\0{len(problem.history)}" if problem.history else ""
+    digest = hashlib.sha256(f"{run_seed}\0{problem.id}\0{problem.hash}{later}".encode()).digest()
     return (int.from_bytes(digest[:4], "big") + index) % SEED_SPACE
 
 

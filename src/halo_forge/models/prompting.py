@@ -39,6 +39,7 @@ def style_of(settings: SamplingSettings, model_style: PromptStyle) -> PromptStyl
         "--think-budget": settings.think_budget,
         "--thinking": settings.thinking,
         "--reasoning-effort": settings.reasoning_effort,
+        "--tries": settings.tries,
     }
     for option, value in of_chat.items():
         if style is PromptStyle.COMPLETION and value is not None:
@@ -81,7 +82,7 @@ def check_switches(
 
 
 def chat_messages(problem: Problem, settings: SamplingSettings) -> list[dict[str, str]]:
-    """The conversation so far: an optional system message, solved examples, and the task.
+    """The conversation so far: an optional system message, solved examples, the task, and earlier tries.
 
     The last message is the beginning of the model's answer if `answer_start` is not empty.
     """
@@ -91,6 +92,8 @@ def chat_messages(problem: Problem, settings: SamplingSettings) -> list[dict[str
         messages += [("user", _task(shot)), ("assistant", _fenced_solution(shot))]
     protocol = settings.protocol
     messages.append(("user", _task(problem) if protocol is None else protocol.fill(protocol.task, problem)))
+    for turn in problem.history:
+        messages += [("assistant", _without_thinking(turn.answer)), ("user", turn.feedback)]
     if start := answer_start(problem, settings):
         messages.append(("assistant", start))
     return [{"role": role, "content": content} for role, content in messages]
@@ -195,6 +198,13 @@ def _task(problem: Problem) -> str:
         f"Complete the following {problem.language.about.title} code. Answer with the whole code, the given part "
         f"included, in one code block.\n\n```{problem.language.value}\n{problem.prompt.rstrip()}\n```"
     )
+
+
+def _without_thinking(text: str) -> str:
+    """An earlier answer as models are trained to see it. It is never empty, because servers refuse that."""
+    start = thinking.answer_start(text)
+    answer = "" if start is None else text[start:].rpartition(thinking.THINK.end)[2]  # a template may have opened it
+    return answer.strip("\n") if answer.strip() else "(no answer)"
 
 
 def _shots(problem: Problem, settings: SamplingSettings) -> tuple[Problem, ...]:

@@ -2,7 +2,8 @@
 
 A file is JSONL: ``{"problem_id": …, "text": …}``, optionally with ``finish_reason`` and the counts ``n_tokens``,
 ``prompt_tokens`` and ``think_tokens``. The lines of one problem are its samples 0, 1, …. If more samples are requested,
-the lines are repeated from the first one.
+the lines are repeated from the first one. Lines with ``"try": 2`` are the samples' second tries, and so on; without
+such lines a sample gives its answer again.
 
 Limits: the settings do not change an answer's text. They only determine its seed and how the text is interpreted.
 """
@@ -42,9 +43,9 @@ class ScriptedSampler:
         self._style = style_of(settings, PromptStyle.CHAT)
         self._delay_s = delay_s
         self._script = script if callable(script) else None
-        self._lines: dict[str, list[dict[str, Any]]] = {}
+        self._lines: dict[tuple[str, int], list[dict[str, Any]]] = {}
         for line in [] if callable(script) else script:
-            self._lines.setdefault(str(line["problem_id"]), []).append(line)
+            self._lines.setdefault((str(line["problem_id"]), line.get("try", 1)), []).append(line)
 
     @classmethod
     def from_file(cls, path: Path, settings: SamplingSettings) -> ScriptedSampler:
@@ -72,7 +73,8 @@ class ScriptedSampler:
         form = sample_form(problem, self._style)
         if self._script is not None:
             return Sample(problem.id, index, self._script(problem, index, seed), form, FinishReason.STOP, seed=seed)
-        lines = self._lines.get(problem.id)
+        latest_first = ((problem.id, number) for number in range(len(problem.history) + 1, 0, -1))
+        lines = next((self._lines[key] for key in latest_first if key in self._lines), None)
         if lines is None:
             raise EngineError(f"the script has no answer for problem '{problem.id}'; add one and start over (--fresh)")
         line = lines[index % len(lines)]
@@ -96,6 +98,8 @@ def _line(path: Path, number: int, raw: bytes) -> dict[str, Any]:
         count = line.get(key)
         if count is not None and (type(count) is not int or count < 0):
             raise ModelError(f"{path}:{number}: '{key}' is a whole number, 0 or more")
+    if type(line.get("try", 1)) is not int or line.get("try", 1) < 1:
+        raise ModelError(f"{path}:{number}: 'try' is a whole number, 1 or more")
     for key in ("problem_id", "text"):
         if not isinstance(line.get(key), str):
             raise ModelError(f"{path}:{number}: no '{key}'; give the problem's id and the answer's text")

@@ -131,7 +131,7 @@ def _facts(progress: Progress) -> Iterator[tuple[str, list[Text]]]:
         yield "NOT JUDGED", [Text(f"{pluralise(progress.unscored, 'sample')}, in no rate", "bold red")]
     if standing.pass_at_1.value is not None:
         problems = pluralise(standing.pass_at_1.problems, "problem")
-        yield "pass@1", [Text(_rate(standing.pass_at_1)), Text(f"{problems} so far")]
+        yield _rate_name(progress), [Text(_rate(standing.pass_at_1)), Text(f"{problems} so far")]
     if standing.outcomes:
         yield "outcomes", [Text(f"{number} {name}", OUTCOME_STYLES[name]) for name, number in standing.outcomes]
     if standing.slowest:
@@ -163,6 +163,10 @@ def _pace(progress: Progress) -> list[str]:
     return parts
 
 
+def _rate_name(progress: Progress) -> str:
+    return "pass@1" if progress.try_number == 1 else "repaired"
+
+
 def _rate(estimate: Estimate) -> str:
     percent = format_percent(estimate)
     return percent if estimate.low is None else f"{percent} ({format_interval(estimate)})"
@@ -176,7 +180,7 @@ def line_of(progress: Progress) -> str:
     parts = [done]
     estimate = progress.standing.pass_at_1
     if estimate.value is not None:
-        parts.append(f"pass@1 {_rate(estimate)}")
+        parts.append(f"{_rate_name(progress)} {_rate(estimate)}")
     if progress.unscored:
         parts.append(f"{progress.unscored} NOT JUDGED")
     return _BETWEEN.join(parts + _pace(progress))

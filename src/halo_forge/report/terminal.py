@@ -11,7 +11,7 @@ from rich.text import Text
 
 from halo_forge.errors import pluralise
 from halo_forge.optional_metrics import Metric
-from halo_forge.result import Cost, Hardware, Result
+from halo_forge.result import Cost, Hardware, LaterTry, Result
 from halo_forge.results.caveats import caveats_of
 from halo_forge.thinking import advised_budget
 from halo_forge.types import Estimate, Outcome
@@ -43,7 +43,10 @@ _MANY_CUT = 0.2  # share of the samples
 
 def render(result: Result) -> RenderableType:
     """The complete output, top to bottom, with everything that a new user needs."""
-    parts: list[RenderableType] = [_headline(result), *_protocol(result), Text(), _rates(result), *_caveats(result)]
+    parts: list[RenderableType] = [_headline(result), *_protocol(result), Text(), _rates(result)]
+    if result.later_tries:
+        parts += [Text(), *_tries(result)]
+    parts += _caveats(result)
     if len(result.by_category) > 1:
         parts += [Text(), _categories(result)]
     parts += [Text(), _outcomes(result), Text(), *_facts(result)]
@@ -121,6 +124,25 @@ def _rates(result: Result) -> Table:
     return table
 
 
+def _tries(result: Result) -> Iterator[RenderableType]:
+    table = plain_table("try", "samples", "passed", "pass after it", "95% interval", "tokens in", "tokens out")
+    for column in table.columns[1:]:
+        column.justify = "right"
+    first = LaterTry(
+        samples=result.samples.total,
+        passed=result.samples.passed,
+        prompt_tokens=result.tokens.prompt,
+        completion_tokens=result.tokens.completion,
+    )
+    for number, one in {1: first, **result.later_tries}.items():
+        rate = result.rates[f"pass_after_{number}"]
+        counts = map(str, (number, one.samples, one.passed))
+        tokens = ("n/a" if count is None else str(count) for count in (one.prompt_tokens, one.completion_tokens))
+        table.add_row(*counts, Text(format_percent(rate), "bold"), format_interval(rate), *tokens)
+    yield table
+    yield Text(f"feedback: {result.feedback}; all numbers outside this table are of the first try", "dim")
+
+
 def _caveats(result: Result) -> Iterator[Text]:
     if caveats := caveats_of(result):
         yield Text()
@@ -166,7 +188,9 @@ def _facts(result: Result) -> Iterator[Text]:
         cut = f", {pluralise(tokens.truncated, 'sample')} cut at the token limit" if tokens.truncated else ""
         yield Text(f"{tokens.completion} tokens generated{thought}{speed}{cut}")
     if result.cost is not None:
-        yield Text(f"cost: {_cost(result.cost)}")
+        later = [one.cost for one in result.later_tries.values() if one.cost is not None]
+        more = f", and {_dollars(sum(later))} for the later tries" if later else ""
+        yield Text(f"cost: {_cost(result.cost)}{more}")
     if repeats := result.samples.repeats:
         yield Text(f"judged once: {pluralise(repeats, 'sample')} repeated a program, and got its verdict")
     phases = [

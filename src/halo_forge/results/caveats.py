@@ -7,7 +7,7 @@ read comes with the set. What has to be counted over samples is counted by `symp
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from halo_forge.errors import pluralise, quote
 from halo_forge.languages import Language
@@ -15,7 +15,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.result import Result
 from halo_forge.results.idle_tests import has_idle_test
 from halo_forge.results.symptoms import Affected, Symptoms, most_first
-from halo_forge.types import Anomaly, Caveat, Problem, TestStyle
+from halo_forge.types import Anomaly, Caveat, Feedback, Problem, TestStyle
 from halo_forge.verifiers.languages.csharp import compares_references
 
 _NAMED = 3  # problems, modules or languages that are named at most; models also invent modules
@@ -28,9 +28,13 @@ class _Run:
     result: Result
     problems: Sequence[Problem] = ()
     symptoms: Symptoms = field(default_factory=Symptoms)
+    of_later_tries: bool = False  # whether the symptoms are theirs
 
     def share(self, found: Affected) -> str:
         """``3 of 16 samples``."""
+        if self.of_later_tries:
+            judged = sum(later.samples for later in self.result.later_tries.values())
+            return f"{found.samples} of {pluralise(judged, 'later try', 'later tries')}"
         return f"{found.samples} of {pluralise(self.result.samples.total, 'sample')}"
 
     def on_problems(self, kind: str, problems: Sequence[Problem], what: str, advice: str) -> Caveat:
@@ -50,6 +54,15 @@ def caveats_of(result: Result) -> tuple[Caveat, ...]:
     if "caveats" in result.model_fields_set:
         return result.caveats
     return (*_from_sentences(result.warnings), *_of_all_kinds(_Run(result)))
+
+
+def caveats_of_tries(result: Result, symptoms: Symptoms) -> Iterator[Caveat]:
+    """The further caveats of a result with several tries, given the `symptoms` of the later ones."""
+    run = _Run(result, (), symptoms, of_later_tries=True)
+    for kind in (_open_tries, _full_feedback, _conversation_too_long):
+        yield from kind(run)
+    for kind in (_other_model, _filtered, _cut_off):
+        yield from (replace(caveat, kind=f"{caveat.kind}_later") for caveat in kind(run))
 
 
 def _from_sentences(warnings: Sequence[str]) -> Iterator[Caveat]:
@@ -72,6 +85,37 @@ def _not_judged(run: _Run) -> Iterator[Caveat]:
         what = f"{pluralise(unscored, 'sample')} could not be judged, and no rate counts them"
         advice = "their lines in the file of samples say why"
         yield Caveat("not_judged", what, advice, len(run.symptoms.not_judged.problems) or None, unscored)
+
+
+def _open_tries(run: _Run) -> Iterator[Caveat]:
+    result, estimated = run.result, "the rate after tries assumes that they pass as often as the others"
+    if missing := result.all_missing - result.missing:
+        what = f"NOT COMPLETE: {pluralise(missing, 'later try is', 'later tries are')} missing; {estimated}"
+        yield Caveat("incomplete_later", what, "run the same command again", samples=missing)
+    if unscored := result.all_unscored - result.unscored:
+        what = f"{pluralise(unscored, 'later try', 'later tries')} could not be judged; {estimated}"
+        yield _on_samples(
+            "not_judged_later", run.symptoms.not_judged, what, "their lines in the folder of tries say why"
+        )
+
+
+def _full_feedback(run: _Run) -> Iterator[Caveat]:
+    if run.result.feedback is Feedback.FULL:
+        what = "with --feedback full the model saw the hidden tests that it failed, so a later try may pass by copying"
+        yield Caveat("full_feedback", what, "--feedback errors keeps them hidden")
+
+
+def _conversation_too_long(run: _Run) -> Iterator[Caveat]:
+    anomalies = run.symptoms.anomalies
+    for found, how in (
+        (run.symptoms.prompt_too_long, "which counts as a failure"),
+        (anomalies.get(Anomaly.PROMPT_CUT), "so the server dropped a part of it"),
+        (anomalies.get(Anomaly.CONTEXT_FULL), "so the server cut off the answer"),
+    ):
+        if found is not None and found.samples:
+            what = f"the conversation did not fit the model's context in {run.share(found)}, {how}"
+            advice = "give the model a longer context, or lower --max-tokens or --tries"
+            yield _on_samples("conversation_too_long", found, what, advice)
 
 
 def _other_model(run: _Run) -> Iterator[Caveat]:

@@ -60,7 +60,7 @@ class _Tally:
 
 
 @dataclass(slots=True)
-class _Totals:
+class Totals:
     """Running counts for all samples together."""
 
     outcomes: Counter[Outcome] = field(default_factory=Counter)
@@ -103,7 +103,7 @@ def summarize(
     """
     tallies = {problem.id: _Tally() for problem in problems.problems}
     by_id = {problem.id: problem for problem in problems.problems}
-    totals, failures, symptoms = _Totals(), FailureReasons(), Symptoms()
+    totals, failures, symptoms = Totals(), FailureReasons(), Symptoms()
 
     def seen() -> Iterable[Times]:
         for one in judged:
@@ -152,7 +152,7 @@ def summarize(
         missing=wanted - totals.outcomes.total(),
         outcomes={outcome.value: totals.outcomes[outcome] for outcome in Outcome if totals.outcomes[outcome]},
         tokens=tokens,
-        cost=None if prices is None else _cost(tokens, solved, prices),
+        cost=None if prices is None else cost_of(tokens, solved, prices),
         hardware=summarize_hardware(measured, spans, tokens=tokens.completion, solved=solved, notes=notes),
         intervals=Intervals(
             pass_rate=pass_rate.bounds,
@@ -203,7 +203,7 @@ def _plus(total: int | None, more: int | None) -> int | None:
     return None if total is None or more is None else total + more
 
 
-def _cost(tokens: TokenCount, solved: int, prices: Prices) -> Cost:
+def cost_of(tokens: TokenCount, solved: int, prices: Prices) -> Cost:
     """Cost of all samples. A total is ``None`` if a token count is missing, even if that kind of token costs 0."""
     total = None
     if tokens.prompt is not None and tokens.completion is not None:

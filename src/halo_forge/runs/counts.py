@@ -42,11 +42,13 @@ class Counts:
         generated_now, judged_now: samples from this session.
         tokens: tokens that this session generated.
         is_busy: whether judging waits for other work on the machine.
+        try_number: which try of their samples these are.
     """
 
     total: int
     to_generate: int
     scope: Scope | None = None
+    try_number: int = 1
     already_generated: int = 0
     already_judged: int = 0
     generated_now: int = 0
@@ -144,6 +146,7 @@ class Counts:
             tokens_per_second=self.tokens_per_second,
             seconds_left=self.seconds_left,
             is_busy=self.is_busy(),
+            try_number=self.try_number,
         )
 
 

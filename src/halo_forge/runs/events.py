@@ -50,6 +50,7 @@ class Progress:
         total: samples that the run will have when it is complete.
         generated: ``None`` if this session generates nothing.
         is_busy: whether judging waits for other work on the machine.
+        try_number: in a later try, all numbers are of the samples that get it.
     """
 
     total: int
@@ -60,6 +61,7 @@ class Progress:
     tokens_per_second: float | None
     seconds_left: float | None
     is_busy: bool
+    try_number: int = 1
 
 
 @dataclass(frozen=True, slots=True)

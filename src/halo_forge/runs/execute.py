@@ -18,10 +18,11 @@ from halo_forge.runs.from_file import FromFile
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.identity import add_sandbox
 from halo_forge.runs.inputs import choose_problems
-from halo_forge.runs.judging import judge_all, measure_hardware, measured_sessions, open_judging
+from halo_forge.runs.judging import Judging, judge_all, measure_hardware, measured_sessions, open_judging
 from halo_forge.runs.outputs import Outputs, refuse_inputs
 from halo_forge.runs.publish import GO_ON, deliver, publish
 from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunStore, Scope
 
 PART_OF_A_RUN = "note: these numbers are of the samples asked for"
@@ -54,6 +55,8 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
                 judged, waiting = len(store.judged_keys), len(store.waiting_keys)
                 listener(Note(f"stopped: {judged} samples judged and {waiting} waiting are kept; {GO_ON}"))
                 raise
+            if isinstance(source, FromModel) and spec.most_tries > 1 and failure is None:
+                failure = _try_again(source, store, judging, listener)
             result = summarize(
                 judging.problems,
                 source.counted(source.scope.of(store.read_judged(), timed=is_whole)),
@@ -64,9 +67,18 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
                 prices=spec.prices,
                 measured=measured_sessions(store) if is_whole else (),
             )
+            result = add_tries(result, judging.problems, store, spec.prices)
             result = deliver(result, judging.problems, store, listener, failure=failure)
             publish(result, outputs, source.result_lines(store), spec.track, listener, cancel)
             return result
+
+
+def _try_again(source: FromModel, store: RunStore, judging: Judging, listener: Listener) -> str | None:
+    try:
+        return source.try_again(store, judging)
+    except Cancelled:
+        listener(Note(f"stopped: all first tries and the later ones so far are kept; {GO_ON}"))
+        raise
 
 
 def _is_whole_run(store: RunStore, scope: Scope, listener: Listener) -> bool:

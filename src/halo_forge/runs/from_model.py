@@ -5,14 +5,14 @@ from __future__ import annotations
 import contextlib
 import json
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
 
 from halo_forge.errors import ModelError, UserError
 from halo_forge.models import gguf
-from halo_forge.models.base import Sampler, omitted_settings, runs_on_this_cpu
+from halo_forge.models.base import GenerationRequest, Sampler, omitted_settings, runs_on_this_cpu
 from halo_forge.models.defaults import described, with_model_sampling
 from halo_forge.models.function import ITS_OWN_SETTINGS, FunctionSampler, ModelFunction
 from halo_forge.models.prompting import longest_answer, longest_prompt
@@ -24,13 +24,17 @@ from halo_forge.runs.events import Listener, Note
 from halo_forge.runs.inputs import ChosenProblems, fetched, load_few_shot
 from halo_forge.runs.judging import Judging, Work
 from halo_forge.runs.outputs import result_file, to_human_eval
-from halo_forge.runs.pipeline import generate_missing, with_unjudgeable
+from halo_forge.runs.pipeline import generate_missing, generate_requested, with_unjudgeable
 from halo_forge.runs.resume import open_run
 from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.tries import LaterTries
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.identity import differences, different_run, read_identity
 from halo_forge.store.resume import OnVerdict
-from halo_forge.types import JSONObject, SamplingOverrides
+from halo_forge.types import JSONObject, Sample, SamplingOverrides
+from halo_forge.verifiers import feedback
+
+_BYTES_PER_TOKEN = 2  # as many as engines assume at most when they size their context
 
 
 class FromModel:
@@ -120,6 +124,7 @@ class FromModel:
             self._sampling = with_model_sampling(source, self._sampling, spec.chosen_sampling())
             self._listener(Note(described(self._sampling)))
         prompt, answer = (longest(problems, self._sampling) for longest in (longest_prompt, longest_answer))
+        prompt += (spec.most_tries - 1) * (_BYTES_PER_TOKEN * answer + feedback.MAX_BYTES)
         request = EngineRequest(
             source, self._sampling, prompt, answer, spec.concurrency, spec.engine_option, spec.chosen_sampling()
         )
@@ -135,7 +140,9 @@ class FromModel:
     def settings(self) -> JSONObject:
         """The part of the run's identity that decides its texts."""
         info = {key: value for key, value in asdict(self._sampler.info).items() if key not in ("source", "size_bytes")}
-        return {"model": info, "sampling": self._sampling.identity(), "samples": self._spec.samples_each}
+        spec = self._spec
+        tries = {} if spec.most_tries == 1 else {"tries": spec.most_tries, "feedback": spec.feedback_kind.value}
+        return {"model": info, "sampling": self._sampling.identity(), "samples": spec.samples_each, **tries}
 
     def open_store(self, settings: JSONObject, judging: Judging, on_verdict: OnVerdict) -> RunStore:
         """Begin the run on disk, or resume it."""
@@ -154,16 +161,34 @@ class FromModel:
         if counts.to_generate:
             if counts.already_generated:
                 self._listener(Note(f"going on: {counts.already_generated} of {self.total} samples are there"))
-            identity.add_engine_version(store, self._sampler.info.engine_version, self._listener)
             problems = [problem for problem in judging.problems.problems if problem.id in self._asked.problems]
             generate = partial(generate_missing, self._sampler, problems, self._spec.samples_each, store, self._cancel)
             generate = partial(warning_of_cut_thinking, generate, self._sampling, self._listener)
-            if runs_on_this_cpu(self._sampler):
-                generate = partial(judging.sandbox.with_low_priority_programs, generate)
+            generate = partial(self._generating, store, judging, generate)
+        backlog = (one for one in store.waiting() if self._asked.has(one.sample.key))
         try:
-            yield Work((one for one in store.waiting() if self._asked.has(one.sample.key)), generate)
+            yield Work(backlog, generate, None if self._spec.most_tries == 1 else lambda sample: ())
         finally:  # also if the run ends early
             identity.add_omitted_settings(store, omitted_settings(self._sampler))
+
+    def try_again(self, store: RunStore, judging: Judging) -> str | None:
+        """Give the samples that failed their later tries. Returns the error message if generating failed."""
+
+        def generate(requests: Iterable[GenerationRequest]) -> Iterator[Sample]:
+            return self._generating(store, judging, partial(generate_requested, self._sampler, requests, self._cancel))
+
+        later = LaterTries(self._spec.feedback_kind, generate, judging, store, self._listener, self._cancel)
+        try:
+            return later.run(self._asked.of(store.read_judged()), self._spec.most_tries)
+        finally:
+            identity.add_omitted_settings(store, omitted_settings(self._sampler))
+
+    def _generating(
+        self, store: RunStore, judging: Judging, generate: Callable[[], Iterator[Sample]]
+    ) -> Iterator[Sample]:
+        """The samples of `generate`. A model on this machine's processors has priority over judging meanwhile."""
+        identity.add_engine_version(store, self._sampler.info.engine_version, self._listener)
+        return judging.sandbox.with_low_priority_programs(generate) if runs_on_this_cpu(self._sampler) else generate()
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
         """The samples that the result counts, given the stored ones."""

@@ -1,9 +1,9 @@
 """What makes a run the same run. `halo_forge.runs.resume` decides by it whether the run on disk can go on.
 
 A run stores everything that can change a generated text (model, engine, sampling, each problem) or a verdict (verifier,
-limits, flags, sandbox, tool versions). It stays the same run when samples or problems are added, or when the file of
-samples gets longer. The engine's version may change too: the run then lists all versions, because its numbers depend
-on all of them. Limitation: a verdict can depend on more than the compiler's version, such as on an installed library.
+limits, flags, sandbox, tool versions). It stays the same run when samples, problems or tries are added, or when the
+file of samples gets longer. The engine's version may change too: the run then lists all versions, because its numbers
+depend on all of them. Limitation: a verdict can depend on more than the compiler's version, such as on a library.
 """
 
 from __future__ import annotations
@@ -28,13 +28,14 @@ _MAY_BE_OLLAMA = ("server: Ollama", "server: unknown")
 _THEN = ", then "
 OMITTED = "omitted_settings"
 GROWING = ("engine_version", OMITTED)  # what a run's sessions add to the description of its model
+_MAY_CHANGE = ("samples", "problems", "shard", "tries", "feedback")  # within one run
 _SHOWN_PACKAGES = 3
 _JUDGING = ("verifier", "limits", "compile_flags", "sandbox")
 
 
 def stored_settings(settings: JSONObject, problems: ProblemSet) -> JSONObject:
     """The settings that a run stores, made from the `settings` that its result shows."""
-    rest = {name: value for name, value in settings.items() if name not in ("samples", "problems", "shard")}
+    rest = {name: value for name, value in settings.items() if name not in _MAY_CHANGE}
     return {"format": FORMAT, **rest, "problems": {"name": problems.name, **problem_hashes(problems)}}
 
 

@@ -24,7 +24,7 @@ from halo_forge.runs.spec import JudgingSettings
 from halo_forge.sandbox.base import named_tier
 from halo_forge.sandbox.registry import FairSandbox, open_sandbox
 from halo_forge.store import GeneratedSample, RunStore
-from halo_forge.types import JSONObject, Sample, TestStyle
+from halo_forge.types import JSONObject, Sample, TestStyle, Turn
 from halo_forge.verifiers import special_judge
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.extract import program_digest
@@ -37,10 +37,14 @@ if TYPE_CHECKING:
 
 
 class Work(NamedTuple):
-    """What is left to do of a run: texts that wait for a verdict, and a function that yields the missing ones."""
+    """What is left to do of a run: texts that wait for a verdict, and a function that yields the missing ones.
+
+    In a run with several tries, `history` returns the earlier ones of a sample.
+    """
 
     backlog: Iterable[GeneratedSample]
     generate: Callable[[], Iterator[Sample]] | None
+    history: Callable[[Sample], tuple[Turn, ...]] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +59,11 @@ class Judging:
     workers: int  # samples that are judged at the same time
     cluster: ClusterVerifier | None = None  # `verifier`, if other machines judge
     protocol: HarnessProtocol | None = None  # another harness's rules for finding the program in an answer
+
+    @property
+    def of_answers(self) -> Verifier:
+        """The verifier that takes answers as the model gave them."""
+        return self.verifier if self.protocol is None else ProtocolVerifier(self.verifier, self.protocol)
 
     def identity(self) -> JSONObject:
         """The part of a run's identity that decides verdicts."""
@@ -204,16 +213,14 @@ def judge_all(
 ) -> str | None:
     """Do the work, and report its progress. Returns the error message if generating failed."""
     by_id = {problem.id: problem for problem in judging.problems.problems}
-    verifier, digest = judging.verifier, program_digest
-    if judging.protocol is not None:
-        verifier = ProtocolVerifier(verifier, judging.protocol)
-        digest = verifier.digest
+    verifier = judging.of_answers
+    digest = verifier.digest if isinstance(verifier, ProtocolVerifier) else program_digest
     counts.is_busy = lambda: judging.sandbox.is_busy
-    by_program = judges_by_program(judging.verifier)
-    pipeline = Pipeline(verifier, by_id, store, counts, judging.workers, cancel, digest if by_program else None)
+    by_program = digest if judges_by_program(judging.verifier) else None
+    pipeline = Pipeline(verifier, by_id, store, counts, judging.workers, cancel, by_program, work.history)
     try:
         with reporting(counts, listener):
-            pipeline.run(*work)
+            pipeline.run(work.backlog, work.generate)
     except EngineError as error:
         return str(error)
     finally:

@@ -6,7 +6,8 @@ import os
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import groupby, pairwise
+from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
@@ -18,12 +19,14 @@ from halo_forge.problems.files import stem
 from halo_forge.result import Result
 from halo_forge.results import load_results
 from halo_forge.results.summary import summarize
+from halo_forge.results.tries import tries_of
 from halo_forge.runs.events import Listener, Note
 from halo_forge.runs.identity import run_differences, tiers_of, with_tiers
 from halo_forge.runs.judging import as_judged, measured_sessions
 from halo_forge.runs.outputs import checked_page, refuse_inputs, result_file, safe_name
 from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.runs.publish import deliver, write_page
+from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.identity import differences, different_run, read_identity, summarized
 from halo_forge.store.lines import decode_line, read_lines, read_samples_file
@@ -62,8 +65,11 @@ class _Part:
         if identity is None or not all(file.exists() for file in needed):
             lacking = next((file for file in needed if not file.exists()), files.run)
             raise ResultFileError(f"{path} lacks {lacking.name}; copy all files of the run")
-        if result.missing:
-            raise ResultFileError(f"{path} is not complete: {result.missing} samples are missing; {_GO_ON}")
+        for nth, later in result.later_tries.items():
+            if later.samples and not files.of_try(result.feedback, nth).samples.exists():
+                raise ResultFileError(f"{path} lacks its later tries in {files.tries.name}; copy all files of the run")
+        if result.all_missing:
+            raise ResultFileError(f"{path} is not complete: {result.all_missing} samples are missing; {_GO_ON}")
         ids = tuple(decode_line(line)["id"] for line in read_lines(files.problems))
         return cls(result, files, identity, ids, number, count)
 
@@ -78,6 +84,9 @@ class _Part:
         scope = Scope(frozenset(self.ids), self.result.setting("samples"))
         hardware = [decode_line(line) for line in read_lines(self.files.hardware)] if self.has_hardware else []
         store.add_run(scope.of(read_samples_file(self.files.samples), timed=is_timed), hardware)
+        for number, tries in groupby(tries_of(self.result, self.files), itemgetter(0)):
+            if number > 1:
+                store.add_try(self.result.feedback, number, (judged for _, judged in tries))
 
     @property
     def has_hardware(self) -> bool:
@@ -109,6 +118,7 @@ def merge(
         raise different_run(files, found)
     page = checked_page(html, files.all(), merged.stem)
     cost = parts[0].result.cost
+    prices = None if cost is None else Prices(cost.price_in, cost.price_out)
     with RunStore.open(merged, identity, fresh=True) as store:  # an earlier merge may be of other verdicts
         for part in parts:
             part.add_to(store)
@@ -118,10 +128,10 @@ def merge(
         result = summarize(
             problems, judged, run["k"], run, sum(part.wanted for part in parts),
             metrics=[Metric.parse(name) for name in parts[0].result.metrics],
-            prices=None if cost is None else Prices(cost.price_in, cost.price_out),
+            prices=prices,
             measured=measured_sessions(store),
         )  # fmt: skip
-        result = deliver(result, problems, store, listener, go_on=_GO_ON)
+        result = deliver(add_tries(result, problems, store, prices), problems, store, listener, go_on=_GO_ON)
     if page is not None:
         write_page(page, merged, listener)
     return result
@@ -211,6 +221,8 @@ def _summary_settings(part: _Part) -> dict[str, Any]:
     return {
         "samples": part.result.setting("samples"),
         "samples_file": part.result.setting("samples_file", "sha256"),
+        "tries": part.result.most_tries,
+        "feedback": part.result.feedback,
         "k": part.result.setting("k"),
         "metrics": list(part.result.metrics),
         "prices": None if cost is None else [cost.price_in, cost.price_out],

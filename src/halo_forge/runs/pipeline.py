@@ -25,7 +25,7 @@ from weakref import WeakValueDictionary
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError
 from halo_forge.models.base import GenerationRequest, Sampler
 from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times
-from halo_forge.types import FinishReason, Outcome, Problem, Sample, Verdict
+from halo_forge.types import FinishReason, Outcome, Problem, Sample, Turn, Verdict
 from halo_forge.verifiers.base import Verifier
 from halo_forge.verifiers.verdict import judge
 
@@ -53,6 +53,7 @@ class Pipeline:
         workers: how many samples are judged at once.
         cancel: set by the caller to stop the run; `run` then raises `Cancelled`.
         digest: identifies identical programs, see `program_digest`. Without it every sample is judged.
+        history: the earlier tries of a sample, in a run with several tries.
     """
 
     verifier: Verifier
@@ -62,6 +63,7 @@ class Pipeline:
     workers: int
     cancel: threading.Event
     digest: Callable[[Problem, Sample], str | None] | None = None
+    history: Callable[[Sample], tuple[Turn, ...]] | None = None
     _backlog: Iterator[GeneratedSample] = field(default_factory=lambda: iter(()), init=False)
     _queue: queue.Queue[GeneratedSample] = field(default_factory=lambda: queue.Queue(_QUEUE_SIZE), init=False)
     _generating: threading.Event = field(default_factory=threading.Event, init=False)
@@ -155,6 +157,8 @@ class Pipeline:
     def _judge(self, generated: GeneratedSample) -> None:
         sample = generated.sample
         problem = self.problems[sample.problem_id]
+        if self.history is not None:
+            problem = problem.in_try(self.history(sample))
         program = self._digest(problem, sample)
         with self._lock:
             lock = nullcontext() if program is None else self._program_locks.setdefault(program, threading.Lock())
@@ -198,13 +202,20 @@ def missing_requests(problems: Iterable[Problem], samples: int, store: RunStore)
 def generate_missing(
     sampler: Sampler, problems: Iterable[Problem], samples: int, store: RunStore, cancel: threading.Event
 ) -> Iterator[Sample]:
-    """Have `sampler` generate all missing samples.
+    """Have `sampler` generate all missing samples; see `generate_requested`."""
+    return generate_requested(sampler, missing_requests(problems, samples, store), cancel)
+
+
+def generate_requested(
+    sampler: Sampler, requests: Iterable[GenerationRequest], cancel: threading.Event
+) -> Iterator[Sample]:
+    """Have `sampler` answer `requests`.
 
     Raises:
         EngineError: the engine failed for good, whatever exception it raised.
     """
     try:
-        yield from sampler.generate(missing_requests(problems, samples, store), cancel)
+        yield from sampler.generate(requests, cancel)
     except HaloForgeError:
         raise
     except Exception as error:  # may be any exception of the engine's code

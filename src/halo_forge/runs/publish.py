@@ -19,6 +19,7 @@ from halo_forge.runs.events import Finished, Listener, Note, waiting
 from halo_forge.runs.outputs import Outputs, write_file
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import atomic_write
+from halo_forge.store.tries import read_tries
 from halo_forge.tracking.base import Record
 from halo_forge.tracking.logged import LoggedRecords
 from halo_forge.tracking.post import post
@@ -53,13 +54,14 @@ def deliver(
     listener(Finished(result))
     if failure is not None:
         listener(Note(f"generating stopped early: {failure}; {go_on}"))
-    if result.unscored:
-        verdicts = (judged.verdict for judged in store.read_judged())
+    if result.all_unscored:
+        stored = read_tries(store.files, result.feedback, result.most_tries, store.read_judged())
+        verdicts = (judged.verdict for _, judged in stored)
         errors = (verdict.detail for verdict in verdicts if verdict.outcome is Outcome.JUDGE_ERROR)
         for reason, count in Counter(detail.partition("\n")[0] for detail in errors).most_common(_REASONS):
             listener(Note(f"not judged, {count}: {reason}"))
         advice = f"fix the cause, or ask halo-forge doctor; {go_on}"
-        listener(Note(f"{result.unscored} samples could not be judged; {advice}"))
+        listener(Note(f"{result.all_unscored} samples could not be judged; {advice}"))
     return result
 
 
@@ -76,7 +78,7 @@ def publish(
     if outputs.sample_results is not None:
         atomic_write(outputs.sample_results, (json.dumps(line).encode() + b"\n" for line in lines))
         listener(Note(f"results of each sample: {outputs.sample_results}"))
-    if trackers and (result.missing or result.unscored):
+    if trackers and (result.all_missing or result.all_unscored):
         listener(Note(f"not logged to {', '.join(trackers)}: only a complete result is"))
     elif trackers:
         from halo_forge.tracking.record import record_of

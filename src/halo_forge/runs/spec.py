@@ -23,6 +23,7 @@ from halo_forge.models.base import ReasoningEffort, SamplingSettings
 from halo_forge.models.function import ModelFunction
 from halo_forge.protocols import find_protocol
 from halo_forge.protocols.base import HarnessProtocol
+from halo_forge.result import MAX_TRIES
 from halo_forge.runs.fields import (
     PathName,
     Settings,
@@ -42,14 +43,14 @@ from halo_forge.runs.fields import (
     several,
 )
 from halo_forge.sandbox.base import AUTO, SANDBOX_NAMES
-from halo_forge.types import Limits, Prices, PromptStyle
+from halo_forge.types import Feedback, Limits, Prices, PromptStyle
 
 DEFAULT_SAMPLES = 20
 DEFAULT_KS = (1, 5, 10)
 _PRICE = allowed(lambda price: 0 <= price < math.inf, "give US dollars for a million tokens, 0 or more", "is no price")
 _SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
 _AS_STYLE = AfterValidator(lambda name: PromptStyle(name))  # from Python 3.12, pydantic can't call an enum itself
-_NOT_PLAIN = ("protocol", "few_shot")  # the spec has their names, `SamplingSettings` the things themselves
+_NOT_PLAIN = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
 
 
 class JudgingSettings(Settings):
@@ -129,6 +130,8 @@ class RunSettings(ScoreSettings):
     """The settings of a run that samples from a model."""
 
     samples: Annotated[int | None, between(1, 1_000_000)] = None
+    tries: Annotated[int | None, between(1, MAX_TRIES)] = None
+    feedback: Literal["errors", "full"] | None = None
     greedy: bool = False
     temperature: Annotated[float | None, allowed(lambda value: 0 <= value <= 10, "give 0 (greedy) to 10")] = None
     top_p: Annotated[float | None, allowed(lambda value: 0 < value <= 1, "give a number above 0, up to 1")] = None
@@ -182,6 +185,29 @@ class RunSettings(ScoreSettings):
             raise UserError(f"--protocol {self.protocol} has its own prompt, without examples; leave --few-shot out")
         return self
 
+    @model_validator(mode="after")
+    def _can_try_again(self) -> Self:
+        if self.feedback is not None and self.tries is None:
+            raise UserError("--feedback is what a model is told before its next try; add --tries 2")
+        harness = self.harness
+        if self.most_tries == 1:
+            return self
+        if harness is not None and (harness.answer_start or harness.prompt_style is PromptStyle.COMPLETION):
+            raise UserError(f"--tries needs a chat, and --protocol {self.protocol} has a text continued; leave one out")
+        if self.prompt_style is PromptStyle.COMPLETION:
+            raise UserError("--tries needs a chat, and --prompt-style completion has a text continued; leave one out")
+        return self
+
+    @property
+    def most_tries(self) -> int:
+        """How many tries a sample may have."""
+        return 1 if self.tries is None else self.tries
+
+    @property
+    def feedback_kind(self) -> Feedback:
+        """What the model is told before a later try."""
+        return Feedback.ERRORS if self.feedback is None else Feedback(self.feedback)
+
     @property
     def samples_each(self) -> int:
         """How many samples each problem gets."""
@@ -201,7 +227,8 @@ class RunSettings(ScoreSettings):
         harness = self.harness
         names = () if harness is None else ("temperature", "top_p", "max_tokens", "system_prompt", "prompt_style")
         of_harness = {name: getattr(harness, name) for name in names}
-        return SamplingSettings(**of_harness | self._given_sampling(), protocol=harness)
+        tries = self.most_tries if self.most_tries > 1 else None
+        return SamplingSettings(**of_harness | self._given_sampling(), protocol=harness, tries=tries)
 
     def chosen_sampling(self) -> dict[str, str]:
         """The sampling settings that the user chose, each with the option that did it."""

@@ -107,9 +107,9 @@ def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tup
         raise
     except HaloForgeError as error:
         return None, str(error)
-    if result.missing:
-        return None, f"{result.missing} samples are missing"
-    failure = f"{result.unscored} samples could not be judged" if result.unscored else None
+    if result.all_missing:
+        return None, f"{result.all_missing} samples are missing"
+    failure = f"{result.all_unscored} samples could not be judged" if result.all_unscored else None
     return (result if result.total else None), failure
 
 

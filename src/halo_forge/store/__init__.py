@@ -7,6 +7,7 @@ For the result ``x.json`` a run keeps these files:
 - ``x.samples.jsonl``: one line for each judged sample.
 - ``x.hardware.jsonl``: hardware measurements, one line for each session.
 - ``x.problems.jsonl``: the run's problems, for readers of the samples. Written at the end.
+- ``x.tries/``: the later tries of samples that failed, see `halo_forge.store.tries`.
 - ``x.json``: the result. Written last.
 
 The store appends, resumes and loads. The process may be killed at any moment: everything added before is still stored,

@@ -15,6 +15,7 @@ from dataclasses import dataclass, fields
 from pathlib import Path
 
 from halo_forge.errors import StoreError
+from halo_forge.types import Feedback
 
 _OWN_ENDINGS = (
     ".samples.jsonl", ".generated.jsonl", ".run.json", ".trackers.jsonl", ".hardware.jsonl", ".problems.jsonl",
@@ -50,8 +51,22 @@ class RunFiles:
             raise StoreError(f"{output} does not name a file; try --output results/x.json")
         return cls(output, *(output.with_name(stem + ending) for ending in _OWN_ENDINGS))
 
+    @property
+    def tries(self) -> Path:
+        """The folder of the later tries."""
+        return self.result.with_name(self.result.name.removesuffix(".json") + ".tries")
+
+    def of_try(self, feedback: Feedback, number: int) -> RunFiles:
+        """The files of a later try. It has no result of its own."""
+        return RunFiles.of(self.tries / f"{feedback}-{number}.json")
+
+    def of_all_tries(self) -> list[RunFiles]:
+        """The files of each later try that is stored, with any feedback."""
+        names = (path.name.removesuffix(".run.json") for path in sorted(self.tries.glob("*.run.json")))
+        return [RunFiles.of(self.tries / f"{name}.json") for name in names]
+
     def all(self) -> tuple[Path, ...]:
-        """All paths, whether the files exist or not."""
+        """The paths of all files of the first try, whether they exist or not."""
         return tuple(getattr(self, field.name) for field in fields(self))
 
     def refuse_other_kinds(self) -> None:
@@ -188,7 +203,7 @@ def back_up(files: RunFiles, paths: Iterable[Path]) -> None:
     """Rename the existing files of `paths` to ``….old-1`` (or the next free number), and copy the run's identity."""
     with store_errors(files.result):
         number = 1
-        while any(os.path.lexists(_backup(path, number)) for path in files.all()):
+        while any(os.path.lexists(_backup(path, number)) for path in (*files.all(), files.tries)):
             number += 1
         for path in paths:
             if path.exists():

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import threading
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -27,7 +27,7 @@ from halo_forge.store.lines import (
     read_samples_file,
 )
 from halo_forge.store.resume import OnVerdict, Progress, rename_waiting, requeue_judged, resume
-from halo_forge.types import JSONObject, Sample, SampleKeys, Verdict
+from halo_forge.types import Feedback, JSONObject, Sample, SampleKeys, Verdict
 
 
 class RunStore:
@@ -104,6 +104,10 @@ class RunStore:
             except BaseException:
                 disk.unlock(lock)
                 raise
+
+    def open_try(self, feedback: Feedback, number: int) -> RunStore:
+        """Start a later try of this run, or resume it. The run's identity covers it."""
+        return RunStore.open(self.files.of_try(feedback, number).result, {"try": number, "feedback": feedback})
 
     @property
     def judged_keys(self) -> SampleKeys:
@@ -202,6 +206,15 @@ class RunStore:
             disk.atomic_write(self.files.hardware, map(encode_line, [*self.read_hardware(), *added]))
         self.session = last + 1
 
+    def add_try(self, feedback: Feedback, number: int, judged: Iterable[JudgedSample]) -> None:
+        """Add the samples of another run's later try, as they are. Opening the try would drop earlier judge errors."""
+        files = self.files.of_try(feedback, number)
+        if not files.run.exists():
+            self.open_try(feedback, number).close()
+        with closing(Appender(files.samples)) as samples:
+            for one in judged:
+                samples.append(encode_judged(one))
+
     def find_verdict(self, program: str) -> Verdict | None:
         """The run's first verdict, from any session, on the program with this digest; ``None`` if there is none."""
         with self._mutex:
@@ -288,13 +301,15 @@ def _claim(
         if known is None:
             # The identity stays in place until it is replaced, so that samples never lie beside another run's identity.
             # The list of trackers goes first, so that no tracker ever receives another run's samples.
-            disk.back_up(
-                files, [files.trackers, files.samples, files.generated, files.hardware, files.result, files.problems]
-            )
+            texts = [files.tries, files.samples, files.generated]
+            disk.back_up(files, [files.trackers, *texts, files.hardware, files.result, files.problems])
             known = identity
-        elif rejudge:
-            requeue_judged(files)  # before the new identity is written, so that old verdicts never appear under it
-            rename_waiting(files, renamed)
+        elif files.tries.exists() and not (files.samples.exists() or files.generated.exists()):
+            disk.back_up(files, [files.tries])  # they follow first tries that were deleted
+        elif rejudge:  # before the new identity is written, so that old verdicts never appear under it
+            for one in (*files.of_all_tries(), files):
+                requeue_judged(one)
+                rename_waiting(one, renamed)
         elif known == read_identity(files):
             return lock, known
         return _replace_identity(files, known, lock), known

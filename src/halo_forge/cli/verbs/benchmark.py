@@ -66,6 +66,11 @@ class RunOptions:
     protocol: options.Protocol = None
     verifier: options.Verifier = "auto"
     samples: Annotated[int | None, typer.Option("--samples", "-n", help="Samples a problem.", show_default="20")] = None
+    tries: options.Tries = None
+    feedback: Annotated[
+        Literal["errors", "full"] | None,
+        typer.Option(help="What the model is told: full also shows the hidden test.", show_default="errors"),
+    ] = None
     k: options.Ks = None
     metrics: options.Metrics = None
     output: options.Output = None

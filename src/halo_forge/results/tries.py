@@ -1,0 +1,111 @@
+"""Adds the later tries to a result, and calculates the rate after some tries from the counts of its problems.
+
+Only failures get another try. Leaving out one that has no verdict there would raise the rate, and counting it as a
+failure would lower it. So it passes with the chance of the others that got this try (the Kaplan-Meier estimate): those
+of its problem, or else those of all problems.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from fractions import Fraction
+
+from halo_forge.metrics import mean_pass_at_k
+from halo_forge.problems.base import ProblemSet
+from halo_forge.result import LaterTry, ProblemCount, Result, TryCount
+from halo_forge.results.caveats import caveats_of_tries
+from halo_forge.results.summary import Totals, cost_of
+from halo_forge.results.symptoms import Symptoms
+from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
+from halo_forge.store.tries import read_tries
+from halo_forge.types import Outcome, Prices
+
+_MAX_DENOMINATOR = 10**6
+
+
+def counts_after(problems: Mapping[str, ProblemCount], tries: int) -> dict[str, tuple[int, int]] | None:
+    """For each problem (n, c), where c of its n samples pass within `tries`; ``None`` if a try has no verdict at all.
+
+    If some of a problem's tries have no verdict, both are multiplied so that the estimated share is a ratio of them.
+    """
+    failing = {name: Fraction(count.n - count.c) for name, count in problems.items()}
+    for number in range(2, tries + 1):
+        counts = {name: count.tries.get(number, TryCount()) for name, count in problems.items()}
+        of_all = TryCount(n=sum(one.n for one in counts.values()), c=sum(one.c for one in counts.values()))
+        for name, own in counts.items():
+            known = own if own.n else of_all
+            if known.n:
+                failing[name] *= Fraction(known.n - known.c, known.n)
+            elif failing[name]:
+                return None
+    passing = {name: (count.n - failing[name]).limit_denominator(_MAX_DENOMINATOR) for name, count in problems.items()}
+    return {name: (problems[name].n * c.denominator, c.numerator) for name, c in passing.items()}
+
+
+def tries_of(result: Result, files: RunFiles) -> Iterator[tuple[int, JudgedSample]]:
+    """All tries of the samples that a result counts, each with its number; see `read_tries`."""
+    scope = Scope(result.problems or {}, result.setting("samples"))
+    first = scope.of(read_samples_file(files.samples)) if result.problems else ()
+    return read_tries(files, result.feedback, result.most_tries, first)
+
+
+@dataclass(slots=True)
+class _Round:
+    """Running counts for one later try."""
+
+    totals: Totals = field(default_factory=Totals)
+    judged: Counter[str] = field(default_factory=Counter)  # by problem
+    passed: Counter[str] = field(default_factory=Counter)
+
+    def add(self, one: JudgedSample) -> None:
+        self.totals.add(one)
+        self.judged[one.sample.problem_id] += one.verdict.score is not None
+        self.passed[one.sample.problem_id] += one.verdict.passed
+
+    def summary(self, wanted: int, prices: Prices | None) -> LaterTry:
+        outcomes, tokens = self.totals.outcomes, self.totals.tokens(None, 0)
+        return LaterTry(
+            samples=self.judged.total(),
+            passed=self.passed.total(),
+            unscored=outcomes[Outcome.JUDGE_ERROR],
+            missing=wanted - outcomes.total(),
+            outcomes={outcome.value: outcomes[outcome] for outcome in Outcome if outcomes[outcome]},
+            prompt_tokens=tokens.prompt,
+            completion_tokens=tokens.completion,
+            cost=None if prices is None else cost_of(tokens, 0, prices).total,
+        )
+
+
+def with_tries(
+    result: Result, problems: ProblemSet, judged: Iterable[tuple[int, JudgedSample]], prices: Prices | None
+) -> Result:
+    """The result of the first tries, with the later ones among `judged`, see `tries_of`."""
+    by_id = {problem.id: problem for problem in problems.problems}
+    rounds: dict[int, _Round] = defaultdict(_Round)
+    symptoms = Symptoms()
+    for number, one in judged:
+        if number > 1:
+            rounds[number].add(one)
+            symptoms.add(by_id[one.sample.problem_id], one.sample, one.verdict)
+    later, failed = {}, result.samples.total - result.samples.passed
+    for number in range(2, result.most_tries + 1):
+        later[number] = rounds[number].summary(failed, prices)
+        failed = later[number].samples - later[number].passed
+    counts = {}
+    for name, count in (result.problems or {}).items():
+        tries = {n: TryCount(n=one.judged[name], c=one.passed[name]) for n, one in rounds.items() if one.judged[name]}
+        counts[name] = count.model_copy(update={"tries": tries})
+    rates = {n: mean_pass_at_k(list((counts_after(counts, n) or {}).values()), 1) for n in (1, *later)}
+    bounds = {number: rate.bounds for number, rate in rates.items()}
+    result = result.model_copy(
+        update={
+            "pass_after_tries": {number: rate.value for number, rate in rates.items()},
+            "later_tries": later,
+            "problems": counts,
+            "intervals": result.intervals.model_copy(update={"pass_after_tries": bounds}),
+        }
+    )
+    caveats = (*result.caveats, *caveats_of_tries(result, symptoms))
+    return result.model_copy(update={"caveats": caveats, "warnings": tuple(map(str, caveats))})

@@ -1,0 +1,135 @@
+"""Gives the samples that failed further tries. Each try is a round: an ordinary run over the failures of the last one.
+
+A round begins when the one before it is judged, because an engine must not wait for verdicts while it takes requests.
+The conversations that go on are held in memory meanwhile.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from functools import partial
+
+from halo_forge.errors import pluralise
+from halo_forge.models.base import GenerationRequest
+from halo_forge.problems.base import ProblemSet
+from halo_forge.result import Result
+from halo_forge.results.tries import tries_of, with_tries
+from halo_forge.runs.counts import Counts
+from halo_forge.runs.events import Listener, Note, waiting
+from halo_forge.runs.judging import Judging, Work, judge_all
+from halo_forge.store import JudgedSample, RunStore
+from halo_forge.types import Feedback, Prices, Problem, Sample, SampleKey, Turn, Verdict
+from halo_forge.verifiers.feedback import feedback
+from halo_forge.verifiers.verdict import judge
+
+Generate = Callable[[Iterable[GenerationRequest]], Iterator[Sample]]
+
+
+@dataclass(frozen=True, slots=True)
+class _Failure:
+    """The latest try of a sample, with the tries before it."""
+
+    history: tuple[Turn, ...]
+    sample: Sample
+    verdict: Verdict
+
+    def answered_with(self, message: str | None) -> tuple[Turn, ...]:
+        """The history of the next try."""
+        return (*self.history, Turn(self.sample.text, message or "", self.sample.finish_reason))
+
+
+@dataclass(frozen=True, slots=True)
+class LaterTries:
+    """What the later tries of a run need. `store` has its first tries."""
+
+    kind: Feedback
+    generate: Generate
+    judging: Judging
+    store: RunStore
+    listener: Listener
+    cancel: threading.Event
+
+    def run(self, first: Iterable[JudgedSample], tries: int) -> str | None:
+        """Do what is missing of tries 2 to `tries`. Returns the error message if generating failed."""
+        self.store.finish()  # no later try may outlast the text that it follows
+        failures = {one.sample.key: _failure((), one) for one in first if one.verdict.score == 0}
+        for number in range(2, tries + 1):
+            if not failures:
+                break
+            with self.store.open_try(self.kind, number) as store:
+                error = self._round(number, failures, store)
+                store.finish()
+                if error is not None:
+                    return error
+                failures = {
+                    key: _failure(failures[key].answered_with(one.sample.feedback), one)
+                    for one in store.read_judged()
+                    if (key := one.sample.key) in failures and one.verdict.score == 0
+                }
+        return None
+
+    def _round(self, number: int, failures: dict[SampleKey, _Failure], store: RunStore) -> str | None:
+        counts = Counts(total=len(failures), to_generate=0, try_number=number)
+        for one in store.read_judged():
+            if one.sample.key in failures:
+                counts.resumed(one.sample.key, one.verdict.outcome, one.verdict.wall_s)
+        if counts.already_judged == counts.total:
+            return None
+        self.listener(Note(f"try {number}: for the {pluralise(len(failures), 'sample')} that failed"))
+        missing = [key for key in sorted(failures) if key not in store.judged_keys and key not in store.waiting_keys]
+        problems = {problem.id: problem for problem in self.judging.problems.problems}
+        messages = self._messages([failures[key] for key in missing], problems)
+        counts.to_generate, counts.already_generated = len(messages), len(failures) - len(missing)
+
+        def generate() -> Iterator[Sample]:
+            requests = (
+                GenerationRequest(problems[name].in_try(failures[name, index].answered_with(message)), index, 1)
+                for (name, index), message in messages.items()
+            )
+            return (replace(sample, feedback=messages[sample.key]) for sample in self.generate(requests))
+
+        def history(sample: Sample) -> tuple[Turn, ...]:
+            return failures[sample.key].answered_with(sample.feedback)
+
+        backlog = (one for one in store.waiting() if one.sample.key in failures)
+        work = Work(backlog, generate if messages else None, history)
+        return judge_all(self.judging, store, counts, work, self.listener, self.cancel)
+
+    def _messages(self, failures: list[_Failure], problems: dict[str, Problem]) -> dict[SampleKey, str]:
+        """The feedback on each failure. One that can't be had now is left out, so its try is missing."""
+        verdicts: dict[SampleKey, Verdict | None] = {one.sample.key: one.verdict for one in failures}
+        unknown = [one for one in failures if one.verdict.errors is None and self.kind is Feedback.ERRORS]
+        if unknown:
+            title = f"finding the errors of {pluralise(len(unknown), 'sample')}"
+            with waiting(self.listener, title), ThreadPoolExecutor(self.judging.workers) as pool:
+                found = pool.map(partial(self._with_errors, problems), unknown)
+                verdicts.update(zip((one.sample.key for one in unknown), found, strict=True))
+        return {
+            one.sample.key: feedback(problems[one.sample.problem_id], one.sample, verdict, self.kind)
+            for one in failures
+            if (verdict := verdicts[one.sample.key]) is not None
+        }
+
+    def _with_errors(self, problems: dict[str, Problem], failure: _Failure) -> Verdict | None:
+        """A verdict with its errors. A run with one try stores none, so its sample is judged once more."""
+        problem = problems[failure.sample.problem_id].in_try(failure.history)
+        again = judge(self.judging.of_answers, problem, failure.sample)
+        if again.score is None:
+            reason = again.detail.partition("\n")[0]
+            self.listener(Note(f"no feedback for sample {again.index} of '{problem.id}': {reason}"))
+            return None
+        return again if again.outcome is failure.verdict.outcome else failure.verdict  # the stored verdict stands
+
+
+def add_tries(result: Result, problems: ProblemSet, store: RunStore, prices: Prices | None) -> Result:
+    """The result of the first tries in `store`, with the later ones if its run has any."""
+    if result.most_tries == 1:
+        return result
+    return with_tries(result, problems, tries_of(result, store.files), prices)
+
+
+def _failure(history: tuple[Turn, ...], judged: JudgedSample) -> _Failure:
+    return _Failure(history, replace(judged.sample, token_ids=None, reasoning=None), judged.verdict)

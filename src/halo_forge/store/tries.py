@@ -1,0 +1,36 @@
+"""Reads the later tries of a run's samples.
+
+Each later try is stored like a run of its own (`RunFiles.of_try`), in which a sample keeps its problem and its index.
+A stored try counts only while the try before it is a failure, which may change when the run is judged again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from halo_forge.store.files import RunFiles
+from halo_forge.store.lines import JudgedSample, read_samples_file
+from halo_forge.types import Feedback, SampleKeys
+
+
+def read_tries(
+    files: RunFiles, feedback: Feedback, tries: int, first: Iterable[JudgedSample]
+) -> Iterator[tuple[int, JudgedSample]]:
+    """The samples of `first` and then their later tries, each with the number of its try, up to `tries`.
+
+    Raises:
+        SampleFileError: a file cannot be read.
+    """
+    judged = first
+    for number in range(1, tries + 1):
+        failed = SampleKeys()
+        for one in judged:
+            if one.verdict.score == 0:
+                failed.add(one.sample.key)
+            yield number, one
+        judged = _of_keys(files.of_try(feedback, number + 1), failed)
+
+
+def _of_keys(files: RunFiles, keys: SampleKeys) -> Iterator[JudgedSample]:
+    if files.samples.exists():
+        yield from (one for one in read_samples_file(files.samples) if one.sample.key in keys)

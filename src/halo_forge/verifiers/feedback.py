@@ -1,0 +1,67 @@
+"""`feedback`: the message that a model gets after a failed answer, before its next try.
+
+`Feedback.ERRORS` says the outcome and `Verdict.errors`, and never reads the tests or `Verdict.detail`. What a verifier
+may put into those errors is decided in `safe_errors`.
+"""
+
+from __future__ import annotations
+
+import re
+
+from halo_forge.types import Feedback, FinishReason, Outcome, Problem, Sample, Verdict
+
+MAX_BYTES = 4500  # of a message in UTF-8, so that an engine's context can be sized before the first try
+_MAX_ERRORS, _MAX_CASE = 4000, 600  # bytes; the rest is for our own sentences
+
+_OUTCOMES = {
+    Outcome.WRONG_ANSWER: "Your code gives a wrong result.",
+    Outcome.RUNTIME_ERROR: "Your code fails when it runs.",
+    Outcome.TIME_LIMIT: "Your code takes too long.",
+    Outcome.MEMORY_LIMIT: "Your code needs too much memory.",
+    Outcome.OUTPUT_LIMIT: "Your code writes too much.",
+    Outcome.COMPILE_ERROR: "Your code does not compile.",
+    Outcome.NO_CODE: "There is no code in your answer.",
+}
+_CUT_OFF = "Your answer was cut off at the token limit, so keep the next one shorter."
+_AGAIN = "Fix it, and answer with the whole code in one code block."
+# What differs from run to run would make the next answer differ too.
+_BY_CHANCE = re.compile(r"(?<=\w)_[0-9a-f]{16}(?![0-9a-f])| at 0x[0-9a-f]+(?=>)")
+
+
+def feedback(problem: Problem, sample: Sample, verdict: Verdict, kind: Feedback = Feedback.ERRORS) -> str:
+    """The message about a sample that failed, of at most `MAX_BYTES`."""
+    found = _everything(problem, verdict) if kind is Feedback.FULL else verdict.errors or ""
+    parts = (
+        _OUTCOMES.get(verdict.outcome, "Your answer fails."),
+        _CUT_OFF if sample.finish_reason is FinishReason.LENGTH else "",
+        _shortened(_BY_CHANCE.sub("", found), _MAX_ERRORS),
+        _AGAIN,
+    )
+    return "\n\n".join(filter(None, parts))
+
+
+def example(stdin: str, expected: str | None, actual: str | None) -> str:
+    """A case as the model sees it. What is ``None`` is left out, and so is an empty input."""
+    texts = {"Input": stdin if stdin.strip() else None, "Expected output": expected, "Your output": actual}
+    return "\n".join(
+        f"{name}:\n{_shortened(text, _MAX_CASE) or '(nothing)'}" for name, text in texts.items() if text is not None
+    )
+
+
+def _everything(problem: Problem, verdict: Verdict) -> str:
+    if verdict.outcome is Outcome.NO_CODE:
+        return ""
+    if verdict.case is None:
+        return verdict.detail
+    case = problem.cases[verdict.case - 1]
+    if problem.interactor is not None:  # both texts are the interactor's, and the output went to it
+        return f"{verdict.detail}\n\n{example(case.stdin, None, None)}"
+    return f"{verdict.detail}\n\n{example(case.stdin, case.expected_output, verdict.stdout)}"
+
+
+def _shortened(text: str, most: int) -> str:
+    """`text`, without its middle if it has more than `most` bytes."""
+    data = text.rstrip().lstrip("\n").encode(errors="replace")
+    if len(data) > most:
+        data = data[: most // 2] + b"\n[...]\n" + data[-most // 2 :]
+    return data.decode(errors="ignore")
