@@ -29,7 +29,7 @@ from halo_forge.types import JSONObject, Outcome
 LARGEST_BYTES = 28_000_000  # for all blocks; the rest of the page is small
 _LENGTHS = (64_000, 32_000, 16_000, 8_000, 4_000, 2_000, 1_000)  # maximum characters of a text, tried in this order
 _TRIED = 20  # one in this many blocks is used to estimate the total size
-_LETTERS = dict(zip(Outcome, "AWRTMOCNJ", strict=True))
+_LETTERS = dict(zip(Outcome, "AWRTMOCNEJ", strict=True))
 
 
 @dataclass(frozen=True, slots=True)
