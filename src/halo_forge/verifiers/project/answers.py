@@ -14,8 +14,9 @@ from itertools import pairwise
 _LONGEST_LABEL = 500  # characters
 _FENCE = re.compile(r"(?P<indent>[ \t]*+)(?P<mark>`{3,}+|~{3,}+)(?P<info>[^`]*+)")
 _SEARCH = re.compile(r"\s*+(?:<{5,9}|-{5,9}) ?SEARCH>?\s*")
-_DIVIDER = re.compile(r"\s*+={5,9}\s*")
+_DIVIDER = re.compile(r"={5,9}\s*")
 _REPLACE = re.compile(r"\s*+(?:>{5,9}|\+{5,9}) ?REPLACE\s*")
+_SAYS_NOTHING = re.compile(r"\s*+(?:</?\w++>\w*+\s*+)?")  # blank, or a tag in place of a fence: <source>python
 _PATH = r"[\w./\\@+\[\]-]+"
 # A path alone on its line, with what models put around it: "### 1. **File: `src/a.c`** (updated):" or "// a.c"
 _LABEL = re.compile(
@@ -64,7 +65,7 @@ def find_changes(answer: str, knows: Knows) -> list[Change]:
             changes.append(change)
             before = ""
         elif fence is None:
-            before = lines[at] if lines[at].strip() else before
+            before = before if _SAYS_NOTHING.fullmatch(lines[at]) else lines[at]
             at += 1
         else:
             end = _closing(lines, at, fence)
@@ -77,11 +78,12 @@ def find_changes(answer: str, knows: Knows) -> list[Change]:
 
 def _closing(lines: list[str], start: int, opening: re.Match[str]) -> int:
     """The line that closes a fence, or the end. Fences that are indented, paired or in an edit are text."""
-    depth, in_edit = 0, False
+    depth = after_edit = 0
     for at in range(start + 1, len(lines)):
-        in_edit = bool(_SEARCH.fullmatch(lines[at])) or (in_edit and not _REPLACE.fullmatch(lines[at]))
+        if _SEARCH.fullmatch(lines[at]):
+            _, after_edit = _replacement(lines, at, None)
         fence = _FENCE.fullmatch(lines[at])
-        if in_edit or fence is None or not fence["mark"].startswith(opening["mark"]):
+        if at < after_edit or fence is None or not fence["mark"].startswith(opening["mark"]):
             continue
         if len(fence["indent"].expandtabs(4)) >= len(opening["indent"].expandtabs(4)) + 4:
             continue
@@ -135,12 +137,13 @@ def _replacements(body: list[str], name: str | None, knows: Knows) -> Iterator[C
 
 
 def _replacement(lines: list[str], start: int, name: str | None) -> tuple[Change, int]:
-    """The block that begins at this line, and the line after it."""
-    divider = None
+    """The block that begins at this line, and the line after it. Models also end one with a second divider."""
+    divider, indent = None, lines[start].removesuffix(lines[start].lstrip())
     for at in range(start + 1, len(lines)):
-        if divider is None and _DIVIDER.fullmatch(lines[at]):
+        is_divider = _DIVIDER.fullmatch(lines[at].removeprefix(indent))  # a docstring's underline is indented further
+        if divider is None and is_divider:
             divider = at
-        elif divider is not None and _REPLACE.fullmatch(lines[at]):
+        elif divider is not None and (is_divider or _REPLACE.fullmatch(lines[at])):
             return Change(name, _joined(lines[divider + 1 : at]), _joined(lines[start + 1 : divider])), at + 1
         elif _SEARCH.fullmatch(lines[at]):
             break
