@@ -223,6 +223,7 @@ class Intervals(_Part):
     level: float = 0.95
     pass_rate: Bounds | None = None
     compile_rate: Bounds | None = None
+    bad_edit_rate: Bounds | None = None
     pass_at_k: dict[int, Bounds | None] = {}
     metrics: dict[str, Bounds | None] = {}
     pass_after_tries: dict[int, Bounds | None] = _if_any({})
@@ -262,6 +263,8 @@ class Result(_Part):
     """metrics requested with --metrics: pass^k, and G-Pass@k at a threshold"""
     compile_rate: Rate | None = None
     """samples that compile / judged samples"""
+    bad_edit_rate: Rate | None = None
+    """samples whose edit can't be applied / judged samples of projects; null without projects"""
     solved: Count | None = None
     """problems with at least one sample that passed"""
     samples: SampleCount = SampleCount()
@@ -311,6 +314,8 @@ class Result(_Part):
             **{f"pass_after_{n}": (rate, bounds.pass_after_tries.get(n)) for n, rate in self.pass_after_tries.items()},
             **{name: (rate, bounds.metrics.get(name)) for name, rate in self.metrics.items()},
         }
+        if self.bad_edit_rate is not None:
+            found["bad_edit_rate"] = (self.bad_edit_rate, bounds.bad_edit_rate)
         return {name: self._estimate(*stated) for name, stated in found.items()}
 
     def _estimate(self, rate: float | None, bounds: Bounds | None) -> Estimate:

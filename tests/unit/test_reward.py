@@ -14,6 +14,7 @@ from judging import Judges
 CRASHES = (Outcome.RUNTIME_ERROR, Outcome.TIME_LIMIT, Outcome.MEMORY_LIMIT, Outcome.OUTPUT_LIMIT)
 GRADES = {
     Outcome.NO_CODE: 0.0,
+    Outcome.BAD_EDIT: 0.0,
     Outcome.COMPILE_ERROR: 0.0,
     Outcome.WRONG_ANSWER: 0.7,
     Outcome.ACCEPTED: 1.0,

@@ -80,6 +80,10 @@ class Auditor:
         if problem.test_style is TestStyle.COMPILE:
             found.findings[Finding.NO_TESTS] = "every answer that compiles passes"
             return found
+        if problem.project is not None:
+            if judge(self._verifier, problem, Sample(problem.id, 0, trivial.untouched(problem.project))).passed:
+                found.findings[Finding.EMPTY_PASSES] = "the project passes as it is"
+            return found
         if (sign := why_checker(problem, reference)) is not None:
             found.findings[Finding.NEEDS_CHECKER] = sign
         self._published(problem, found)

@@ -12,6 +12,8 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 
+from halo_forge.problems.projects.prompt import whole_files
+from halo_forge.project import Project
 from halo_forge.types import Problem
 
 _LONGEST_CONSTANT = 1 << 20  # characters
@@ -25,6 +27,11 @@ def parsed(source: str) -> ast.Module | None:
         return ast.parse(source)
     except (SyntaxError, ValueError, RecursionError, MemoryError):
         return None
+
+
+def untouched(project: Project) -> str:
+    """An answer that repeats the editable files; empty if there are none yet."""
+    return whole_files({path: str(project.text(path)) for path in project.paths() if project.is_editable(path)})
 
 
 def constant_output(problem: Problem) -> str | None:

@@ -113,6 +113,8 @@ def _rates(result: Result) -> Table:
     table.add_row(
         "compile rate", format_percent(rates["compile_rate"]), format_interval(rates["compile_rate"]), meaning
     )
+    if (bad := rates.get("bad_edit_rate")) is not None:
+        table.add_row("bad edits", format_percent(bad), format_interval(bad), "answers whose edit can't be applied")
     right = "compiles (there are no tests)" if result.judged_by == "compile" else "is right"
     for k in result.pass_at_k:
         words = f"chance that a sample {right}" if k == 1 else f"chance that at least one of {k} samples {right}"

@@ -22,6 +22,7 @@ _BY_OUTCOME = {
         "there is no code in the answer",
         "ask for code in the prompt; a base model is asked with --prompt-style completion",
     ),
+    Outcome.BAD_EDIT: ("the edit cannot be applied", "see in a few samples whether they name the files as asked"),
     Outcome.TIME_LIMIT: (
         "the program ran out of time",
         "see whether programs wait for input that never comes; else give more with --time-limit",

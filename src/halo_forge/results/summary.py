@@ -47,6 +47,7 @@ class _Tally:
     compiled: int = 0
     passed: int = 0
     repeats: int = 0
+    bad_edits: int = 0
     first_index: int | None = None
     first_passed: bool = False
 
@@ -54,6 +55,7 @@ class _Tally:
         self.n += 1
         self.compiled += bool(verdict.compiled)
         self.passed += verdict.passed
+        self.bad_edits += verdict.outcome is Outcome.BAD_EDIT
         self.repeats += verdict.same_as is not None
         if self.first_index is None or verdict.index < self.first_index:
             self.first_index, self.first_passed = verdict.index, verdict.passed
@@ -123,6 +125,7 @@ def summarize(
     counts = [(tally.n, tally.passed) for _, tally in scored]
     pass_rate = mean_pass_at_k([(1, int(tally.first_passed)) for _, tally in scored], 1)
     compile_rate = mean_rate([(tally.n, tally.compiled) for _, tally in scored])
+    bad_edits = mean_rate([(tally.n, tally.bad_edits) for problem, tally in scored if problem.project is not None])
     pass_at_k = {k: mean_pass_at_k(counts, k) for k in ks}
     extra_metrics = {metric.name: metric.mean(counts) for metric in metrics}
     solved = sum(tally.passed > 0 for _, tally in scored)
@@ -141,6 +144,7 @@ def summarize(
         timing=Timing(generation_time=spans.generation_s, verification_time=spans.judging_s),
         metrics={name: estimate.value for name, estimate in extra_metrics.items()},
         compile_rate=compile_rate.value,
+        bad_edit_rate=bad_edits.value,
         solved=solved,
         samples=SampleCount(
             total=sum(tally.n for _, tally in scored),
@@ -157,6 +161,7 @@ def summarize(
         intervals=Intervals(
             pass_rate=pass_rate.bounds,
             compile_rate=compile_rate.bounds,
+            bad_edit_rate=bad_edits.bounds,
             pass_at_k={k: estimate.bounds for k, estimate in pass_at_k.items()},
             metrics={name: estimate.bounds for name, estimate in extra_metrics.items()},
         ),

@@ -77,7 +77,8 @@ class CustomVerifier:
             cpu_s=compiling.cpu_s + limits.cpu_s if own.cpu_s is None else limits.cpu_s,
             memory_mb=max(compiling.memory_mb, limits.memory_mb) if own.memory_mb is None else limits.memory_mb,
             output_bytes=limits.output_bytes, file_mb=compiling.file_mb, tmp_mb=compiling.tmp_mb,
-            processes=compiling.processes, address_space=False, stack_mb=compiling.stack_mb,
+            processes=compiling.processes if own.processes is None else own.processes,
+            address_space=False, stack_mb=compiling.stack_mb,
         )  # fmt: skip
 
 

@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path, PurePosixPath
 from typing import Annotated
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, WrapValidator
 
 from halo_forge.errors import closest, quote, quote_path
 from halo_forge.problems.fields import Characters, Text
@@ -22,6 +22,7 @@ from halo_forge.project import Project, Tree, is_inside, matches
 from halo_forge.types import Problem
 
 _Texts = Annotated[list[Text], BeforeValidator(lambda value: [value] if isinstance(value, str) else value)]
+_TextOrPath = Annotated[Text, WrapValidator(lambda value, check: value if isinstance(value, Path) else check(value))]
 
 
 class ProjectRecord(BaseModel):
@@ -31,7 +32,7 @@ class ProjectRecord(BaseModel):
 
     editable: Annotated[_Texts, Field(min_length=1)]
     test: Text
-    tree: str | Path | None = None
+    tree: _TextOrPath | None = None
     files: dict[str, Characters] | None = None
     show: _Texts | None = None
     build: Text | None = None
