@@ -17,6 +17,7 @@ import pytest
 
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox import proc
+from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
 from halo_forge.sandbox.zygote import job
 from halo_forge.types import Case, Language, Limits, Outcome, Problem
@@ -256,6 +257,14 @@ def test_a_zygote_that_was_killed_is_replaced(both: Both) -> None:
     assert both.execution(both.forked, "print(2)\n").stdout == b"2\n"
     assert both.zygotes()
     assert not set(both.zygotes()) & set(before)
+
+
+def test_a_program_that_a_fork_cannot_start_is_started_afresh() -> None:
+    # With root's user ids, the fork itself takes the one process that is allowed.
+    limits = ResourceLimits(cpu_s=5, memory_mb=256, output_bytes=1024, file_mb=1, tmp_mb=1, processes=1)
+    with contextlib.closing(BubblewrapSandbox()) as sandbox:
+        context = JudgeContext(sandbox, Limits())
+        assert {context.run(Command(("/usr/bin/true",), limits)).exit_code for _ in range(6)} == {0}
 
 
 def test_where_no_zygote_works_commands_start_afresh(caplog: pytest.LogCaptureFixture) -> None:

@@ -19,6 +19,7 @@ user also counts that user's other processes.
 from __future__ import annotations
 
 import contextlib
+import errno
 import functools
 import json
 import logging
@@ -55,6 +56,7 @@ from halo_forge.types import Execution
 
 _log = logging.getLogger(__name__)
 _MAX_ATTEMPTS = 3  # with a zygote, before the command is run without one
+_SHORTAGES = (errno.EAGAIN, errno.ENOMEM)
 _MAX_STATUS_BYTES = 65536
 _KILLED = 128 + signal.SIGKILL
 
@@ -161,6 +163,9 @@ class BubblewrapSandbox:
                 raise failure(last_line(execution.stderr) or "its forks can't be isolated")
             # A fork that was killed, at a limit or after its server, may not have come that far.
             self._has_isolated_a_fork |= execution.killed_by is None and not command.uses_server
+            # The machine may have been out of processes for a moment. A program that only says so is run again too.
+            if execution.stderr in (os.fsencode(f"{command.argv[0]}: {os.strerror(code)}\n") for code in _SHORTAGES):
+                raise ZygoteFailed(last_line(execution.stderr))
             return fds.completed(execution, fork.exit_code(execution))
 
     def _start_zygote(self, kind: Zygote) -> RunningZygote:
