@@ -285,3 +285,13 @@ def test_a_port_in_use_is_named(server: httpx.Client) -> None:
     assert port is not None
     with pytest.raises(UserError, match=f"Address already in use .*{port}.*; choose another --port"):
         run_server(ServeOptions(port=port))
+
+
+def test_feedback_for_a_next_try_is_given_on_request(server: httpx.Client) -> None:
+    asked = {"answer": "def f(x): return x[9]", "tests": "assert f('zebra') == 1"}
+    assert "feedback" not in server.post("/judge", json=asked).json()
+    told = server.post("/judge", json={**asked, "feedback": "errors"}).json()["feedback"]
+    assert "IndexError: string index out of range" in told
+    right = {"answer": "def f(x): return 1", "feedback": "full"}
+    assert server.post("/judge", json={**asked, **right}).json()["feedback"] is None
+    assert "give errors or full" in server.post("/judge", json={**asked, "feedback": "all"}).text

@@ -14,13 +14,14 @@ import time
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from concurrent.futures import Future, wait
 from contextlib import contextmanager, suppress
-from typing import Any
+from typing import Any, NamedTuple
 from weakref import WeakSet
 
 from halo_forge.errors import UserError
 from halo_forge.judge.client import JudgingClient, no_verdict
 from halo_forge.problems.rows import read_row
-from halo_forge.types import Language, Limits, Problem, Sample, Verdict
+from halo_forge.types import Feedback, Language, Limits, Problem, Sample, Turn, Verdict
+from halo_forge.verifiers.feedback import feedback
 
 
 class Judge:
@@ -60,6 +61,25 @@ class Judge:
     def __call__(self, answer: str, **problem: Any) -> Verdict:
         """Judge one answer. The keywords are the keys of halo-forge's problem format (docs/formats.md)."""
         return self.batch([answer], [problem])[0]
+
+    def feedback(
+        self, answer: str, *, kind: str = "errors", earlier: Iterable[str] = (), **problem: Any
+    ) -> tuple[Verdict, str | None]:
+        """Judge one answer. If it failed, also return the message that a run with ``--tries`` would send next.
+
+        Args:
+            kind: ``errors``, which tells nothing of the hidden tests, or ``full``.
+            earlier: the answers before this one. An answer to a project edits the files as they have left them.
+        """
+        asked = _Try.of(answer, kind, earlier, problem)
+        return asked.reply(self.batch([answer], [asked.problem])[0])
+
+    async def afeedback(
+        self, answer: str, *, kind: str = "errors", earlier: Iterable[str] = (), **problem: Any
+    ) -> tuple[Verdict, str | None]:
+        """Like `feedback`, without blocking the event loop."""
+        asked = _Try.of(answer, kind, earlier, problem)
+        return asked.reply((await self.abatch([answer], [asked.problem]))[0])
 
     def submit(self, answer: str, **problem: Any) -> Future[Verdict]:
         """Judge one answer in the background. Cancelling the future ends the answer's program.
@@ -147,6 +167,27 @@ class Judge:
         if self._client is not None:
             self._client.forget()
             self._client = None
+
+
+class _Try(NamedTuple):
+    """An answer on which feedback is wanted."""
+
+    problem: Problem
+    answer: str
+    kind: Feedback
+
+    @classmethod
+    def of(cls, answer: str, kind: str, earlier: Iterable[str], problem: Mapping[str, Any]) -> _Try:
+        if kind not in tuple(Feedback):
+            raise UserError(f"feedback of the kind {kind!r:.40} is not known; give {' or '.join(Feedback)}")
+        texts = list(earlier) if isinstance(earlier, Iterable) and not isinstance(earlier, str) else [None]
+        if not all(isinstance(text, str) for text in texts):
+            raise UserError("'earlier' has to be a list of answers, each a string")
+        return cls(read_row(problem).in_try(tuple(Turn(str(text), "") for text in texts)), answer, Feedback(kind))
+
+    def reply(self, verdict: Verdict) -> tuple[Verdict, str | None]:
+        sample = Sample(self.problem.id, 0, self.answer)
+        return verdict, feedback(self.problem, sample, verdict, self.kind) if verdict.score == 0 else None
 
 
 _judges: WeakSet[Judge] = WeakSet()

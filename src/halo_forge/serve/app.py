@@ -179,12 +179,18 @@ class JudgeServer:
         return response.model_dump()
 
     async def _judge_answer(self, body: bytes) -> JSONObject:
-        """``{"answer": …}`` with the keys of halo-forge's problem format."""
+        """``{"answer": …}`` with the keys of halo-forge's problem format, and ``feedback`` if that is wanted."""
         asked = _json_object(body)
         if not isinstance(answer := asked.pop("answer", None), str):
             raise UserError("'answer' is missing, or not a string")
-        (verdict,) = await self._verdicts("/judge", [answer], [asked])
-        shown = {name: value for name, value in asdict(verdict).items() if name not in _UNSHOWN}
+        told = {}
+        if (kind := asked.pop("feedback", None)) in (None, False):
+            (verdict,) = await self._verdicts("/judge", [answer], [asked])
+        else:
+            async with asyncio.timeout(_JUDGE_DEADLINE_S):
+                verdict, told["feedback"] = await self._judge.afeedback(answer, **{**asked, "kind": kind})
+            self._results.labels("/judge", verdict.outcome).inc()
+        shown = {name: value for name, value in asdict(verdict).items() if name not in _UNSHOWN} | told
         return {
             "passed": None if verdict.score is None else verdict.passed,
             "score": verdict.score,

@@ -127,10 +127,12 @@ class VerdictBuilder:
 
     Attributes:
         warned: see `Verdict`; set once the sample has compiled.
+        answer: the sample's text.
     """
 
     def __init__(self, sample: Sample) -> None:
         self.warned: bool | None = None
+        self.answer = sample.text
         self._sample = sample
         self._started = time.monotonic()
 

@@ -19,6 +19,7 @@ from halo_forge.errors import JudgeError
 from halo_forge.problems.jsonl import MAX_OUTPUT_CHARS, truncate
 from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.types import Case, Execution, Match, Outcome, OutputComparison, Problem, Verdict
+from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import VerdictBuilder, failure
 
 _MAX_SHOWN = 120
@@ -232,7 +233,7 @@ def judge_cases(
         CheckerError: a checker gave no verdict on a case, and no case before it failed.
     """
     outcome, detail, cpu_s, passed = Outcome.ACCEPTED, "", 0.0, 0
-    failed_case, stdout = None, None
+    failed_case, stdout, errors = None, None, None
     total = len(problem.cases)
     for number, case in enumerate(problem.cases, 1):
         place = f"case {number} of {total}: " if total > 1 else ""
@@ -249,8 +250,18 @@ def judge_cases(
         if failed_case is None:
             outcome, detail = failed[0], place + failed[1]
             failed_case, stdout = number, truncate(execution.stdout[:_MAX_BYTES].decode(errors="replace"))
+            if problem.wants_errors:
+                errors = safe_errors.of_case(problem, number, execution, failed, verdict.answer)
         if failed[0] is Outcome.TIME_LIMIT or problem.stop_at_first_failure:
             break
     return verdict.build(
-        outcome, compiled=True, detail=detail, cpu_s=cpu_s, passed=passed, total=total, case=failed_case, stdout=stdout
+        outcome,
+        compiled=True,
+        detail=detail,
+        cpu_s=cpu_s,
+        passed=passed,
+        total=total,
+        case=failed_case,
+        stdout=stdout,
+        errors=errors,
     )

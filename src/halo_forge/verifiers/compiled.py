@@ -28,12 +28,13 @@ from halo_forge.types import (
     TestStyle,
     Verdict,
 )
+from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, failure, limit_message
 from halo_forge.verifiers.caches import HeaderCache, cached_files
 from halo_forge.verifiers.checkers import run_cases
 from halo_forge.verifiers.extract import Refusal, extract_program, full_source
 from halo_forge.verifiers.headers import PREFIX_HEADER, TO_RESULT, leading_includes, may_affect_linker, mentions_only
-from halo_forge.verifiers.joining import Names, Parts, Program
+from halo_forge.verifiers.joining import Names, Parts, Program, split_tests
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, Toolchain, c_library
 
@@ -134,12 +135,20 @@ class CompiledVerifier:
         except CompileError as error:
             if has_tests and (why := self._fault_of_tests(toolchain, problem)):
                 raise JudgeError(f"the tests of the problem do not compile with any answer: {why}") from error
-            return verdict.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error))
+            errors = str(error)
+            if has_tests and problem.wants_errors:
+                errors = safe_errors.also_without_tests(errors, self._errors_alone(toolchain, problem, sample, code))
+            return verdict.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error), errors=errors)
         if has_tests:
             execution = run("")
             outcome, detail = _outcome_of_tests(execution, limits, spec, marker)
             passed = int(outcome is Outcome.ACCEPTED)
-            return verdict.build(outcome, compiled=True, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=1)
+            errors = "A hidden test fails."
+            if problem.wants_errors and outcome is Outcome.RUNTIME_ERROR:
+                errors += f"\n{safe_errors.crash(execution, problem.prompt + sample.text)}"
+            return verdict.build(
+                outcome, compiled=True, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=1, errors=errors
+            )
         if not problem.cases:
             return verdict.build(Outcome.ACCEPTED, compiled=True, detail="compiled; there is nothing to compare with")
         if not spec.run:
@@ -148,6 +157,17 @@ class CompiledVerifier:
             command = run_command(toolchain, program.names, files, "", limits)
             return judge_interactive(self.context, problem, command, verdict)
         return run_cases(problem, limits, lambda case: run(case.stdin), verdict, checker_of(self.context, problem))
+
+    def _errors_alone(self, toolchain: Toolchain, problem: Problem, sample: Sample, code: str) -> str:
+        """The compiler's messages on an answer with tests that do nothing. With the real ones it would quote them."""
+        closing = "}\n" if split_tests(str(problem.tests))[0] else ""
+        parts = replace(Parts.of(problem, sample, code, "unused"), tests=closing + toolchain.spec.tests.empty)
+        try:
+            program = toolchain.spec.tests.join(parts)
+            self.compile(toolchain, program.names, _files(program))
+        except CompileError as error:
+            return str(error)
+        return ""
 
     def _fault_of_tests(self, toolchain: Toolchain, problem: Problem) -> str:
         """The compiler's message if tests that close the prompt's function do not compile with a stub as its body."""

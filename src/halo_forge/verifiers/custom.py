@@ -15,6 +15,7 @@ from pathlib import Path
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_FD, Command, ResourceLimits
 from halo_forge.types import Execution, JSONObject, Language, Outcome, Problem, Sample, Verdict
+from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure
 from halo_forge.verifiers.extract import Refusal, extract_program, full_source
 from halo_forge.verifiers.interpreter import Interpreter, own_interpreter
@@ -65,8 +66,10 @@ class CustomVerifier:
         if outcome is Outcome.ACCEPTED and passed != total:
             raise JudgeError(f"the command accepts an answer that passes {passed} of {total} tests")
         compiled = outcome not in (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.BAD_EDIT)
+        # The command's output mixes the answer's words with the tests'.
+        errors = safe_errors.own_exception(detail, problem.prompt + sample.text) if problem.wants_errors else None
         return verdict.build(
-            outcome, compiled=compiled, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=total
+            outcome, compiled=compiled, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=total, errors=errors
         )
 
     def _limits(self, problem: Problem) -> ResourceLimits:

@@ -21,9 +21,11 @@ _OUTCOMES = {
     Outcome.OUTPUT_LIMIT: "Your code writes too much.",
     Outcome.COMPILE_ERROR: "Your code does not compile.",
     Outcome.NO_CODE: "There is no code in your answer.",
+    Outcome.BAD_EDIT: "Your changes can't be applied, so none of them was made.",
 }
 _CUT_OFF = "Your answer was cut off at the token limit, so keep the next one shorter."
 _AGAIN = "Fix it, and answer with the whole code in one code block."
+_EDIT_AGAIN = "Fix it. The files are now as your answers have left them, so give only what has to change."
 # What differs from run to run would make the next answer differ too.
 _BY_CHANCE = re.compile(r"(?<=\w)_[0-9a-f]{16}(?![0-9a-f])| at 0x[0-9a-f]+(?=>)")
 
@@ -34,8 +36,8 @@ def feedback(problem: Problem, sample: Sample, verdict: Verdict, kind: Feedback 
     parts = (
         _OUTCOMES.get(verdict.outcome, "Your answer fails."),
         _CUT_OFF if sample.finish_reason is FinishReason.LENGTH else "",
-        _shortened(_BY_CHANCE.sub("", found), _MAX_ERRORS),
-        _AGAIN,
+        "" if verdict.outcome is Outcome.NO_CODE else _shortened(_BY_CHANCE.sub("", found), _MAX_ERRORS),
+        _AGAIN if problem.project is None else _EDIT_AGAIN,
     )
     return "\n\n".join(filter(None, parts))
 
@@ -49,8 +51,6 @@ def example(stdin: str, expected: str | None, actual: str | None) -> str:
 
 
 def _everything(problem: Problem, verdict: Verdict) -> str:
-    if verdict.outcome is Outcome.NO_CODE:
-        return ""
     if verdict.case is None:
         return verdict.detail
     case = problem.cases[verdict.case - 1]

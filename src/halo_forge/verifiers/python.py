@@ -35,6 +35,7 @@ from halo_forge.types import (
     TestStyle,
     Verdict,
 )
+from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, shorten
 from halo_forge.verifiers.checkers import run_cases
 from halo_forge.verifiers.extract import Refusal, extract_program, full_source
@@ -144,6 +145,8 @@ class PythonVerifier:
         """
         execution, report, limits = self._run_suite(problem, form, code)
         verdict = suite_verdict(execution, report, limits, builder)
+        if problem.wants_errors and not verdict.passed:
+            verdict = replace(verdict, errors=self._suite_errors(problem, form, code, verdict, report, builder))
         if problem.in_process or verdict.outcome not in _DOUBTFUL:
             return verdict
         reason = shares_process(str(problem.tests), code) or report.get("missed")
@@ -152,6 +155,25 @@ class PythonVerifier:
                 f'{NEEDS_ONE_PROCESS}, which {reason}; to judge it there, set "in_process": true (docs/tests.md)'
             )
         return verdict
+
+    def _suite_errors(
+        self,
+        problem: Problem,
+        form: SampleForm,
+        code: str,
+        verdict: Verdict,
+        report: JSONObject,
+        builder: VerdictBuilder,
+    ) -> str | None:
+        if verdict.outcome is not Outcome.COMPILE_ERROR:
+            parts = {"test": "", "line": "", "exception": verdict.detail.partition("\n")[0]}
+            return safe_errors.of_suite(
+                problem, code, **{name: str(report.get(name, text)) for name, text in parts.items()}
+            )
+        if not problem.in_process:
+            return verdict.detail
+        source = problem.prompt + code if form is SampleForm.COMPLETION else code  # there, it can forge the report
+        return self._judge_program(replace(problem, tests=None, cases=()), source, builder).errors
 
     def _passes_in_process(self, problem: Problem, form: SampleForm, code: str, builder: VerdictBuilder) -> bool:
         try:
@@ -242,7 +264,7 @@ class PythonVerifier:
                 return run_cases(problem, limits, cases, builder, checker_of(self._context, problem))
             run(Case("", ""))
         except _SyntaxError as error:
-            return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error))
+            return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error), errors=str(error))
         if problem.test_style is TestStyle.INTERACTIVE:
             return judge_interactive(self._context, problem, self.program_command(problem, source), builder)
         return builder.build(Outcome.ACCEPTED, compiled=True, detail="parsed; there is nothing to compare with")

@@ -18,6 +18,7 @@ from halo_forge.sandbox.base import PAYLOAD_FD, Command, ResourceLimits
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import Case, Execution, Problem
 from halo_forge.verifiers.inside.batch import HEADER, MAX_BYTES
+from halo_forge.verifiers.safe_errors import hides_nothing
 
 PARSED = b"started parsed"  # the result of a command whose program was started
 _MIN_CASES, _MAX_CASES = 3, 128
@@ -47,12 +48,19 @@ class BatchedCases:
         self._run_command, self._run_alone = run_command, run_alone
         self._size = _FIRST_SIZE if problem.stop_at_first_failure else _MAX_CASES
         self._is_on = speedups_enabled() and not any(word in f"{problem.preamble}{source}" for word in _NEVER_BATCHED)
+        # The first case shows whether the program parses and the preamble works. What a program prints for an example
+        # may be shown to the model, so it must not find the other inputs in its memory.
+        shown = (
+            number
+            for number, case in enumerate(self._cases, 1)
+            if problem.wants_errors and hides_nothing(problem, case)
+        )
+        self._last_alone = max(shown, default=1)
         self._done = 0
         self._ahead: deque[Execution] = deque()
 
     def __call__(self, case: Case) -> Execution:
-        # The first case runs alone. It shows whether the program parses and the preamble works.
-        if self._is_on and self._done > 0 and not self._ahead:
+        if self._is_on and self._done >= self._last_alone and not self._ahead:
             self._run_batch()
         self._done += 1
         return self._ahead.popleft() if self._ahead else self._run_alone(case)

@@ -54,7 +54,19 @@ class _OwnOptions:
     ] = None
 
 
-_OF_ONE_RUN = ("samples", "k", "metrics", "shard", "html", "track", "results_jsonl", "tries", "config", "context")
+_OF_ONE_RUN = (
+    "samples",
+    "k",
+    "metrics",
+    "shard",
+    "html",
+    "track",
+    "results_jsonl",
+    "tries",
+    "feedback",
+    "config",
+    "context",
+)
 _SHARED = [one for one in fields(RunOptions) if one.name not in (*_OwnOptions.__annotations__, *_OF_ONE_RUN)]
 _HINTS = get_type_hints(RunOptions, include_extras=True)
 DecideOptions = make_dataclass(

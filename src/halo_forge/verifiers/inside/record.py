@@ -76,7 +76,8 @@ class Record:
             OtherSideGone: `is_over` holds.
         """
         if self.outcome is None:
-            outcome, detail = self._classify(error)
+            outcome, detail, parts = self._classify(error)
+            self.write({"test": test, **parts})  # apart from the detail, for feedback that leaves out the tests
             self.fail_with(outcome, f"{test}: {detail}" if test else detail)
         if self.is_over:  # formatting the error may have ended the process
             raise OtherSideGone(self.tester.gone)
@@ -125,12 +126,18 @@ class Record:
             "missed": self.tester.missed, "word": self._word,
         })  # fmt: skip
 
-    def _classify(self, error: BaseException) -> tuple[str, str]:
+    def _classify(self, error: BaseException) -> tuple[str, str, dict[str, str]]:
+        """The outcome, the detail, and the parts of the detail."""
         if self.tester.gone is not None:
-            return self._end()
+            return *self._end(), {}
+        line = self._failed_line(error)
         if self.tester.is_from_solution(error):
-            return solution_failure(error)
-        return "wrong_answer", self._failed_line(error) + exception_text(error)
+            outcome, exception = solution_failure(error)
+            detail = exception
+        else:
+            outcome, exception = "wrong_answer", exception_text(error)
+            detail = line + exception
+        return outcome, detail, {"line": line.strip()[:MAX_DETAIL_CHARS], "exception": exception[:MAX_DETAIL_CHARS]}
 
     def _end(self) -> tuple[str, str]:
         """The outcome and the detail of a first failure that is the end of the solution's process."""

@@ -154,6 +154,7 @@ class JoinedTests:
         failed_assertion: matches output that only a failed assertion produces.
         compile, run: commands that replace the language's usual ones.
         stub: a body that compiles in every function, to find tests that compile with no answer.
+        empty: tests that do nothing, to compile an answer without the real ones.
     """
 
     join: Callable[[Parts], Program]
@@ -161,6 +162,7 @@ class JoinedTests:
     compile: tuple[str, ...] | None = None
     run: tuple[str, ...] | None = None
     stub: str | None = None
+    empty: str = ""
 
 
 def _enclosing_blocks(prompt: str, lexer: Lexer) -> list[str]:

@@ -23,6 +23,7 @@ from halo_forge.verifiers.joining.declarations import identifiers
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool, Warm
 
 FAILED_ASSERTION = re.compile(rb"Assertion [`'].* failed")
+NO_TESTS = "int main(void) {}"
 _MAIN = re.compile(r"\bmain\s*\(([^)]*)\)\s*\{")
 _CONTINUED_LINE = re.compile(r"(?:\\|\?\?/)[ \t\f\v]*\r?\n")
 _DIRECTIVE = re.compile(r"#|%:|\?\?=")
@@ -213,7 +214,7 @@ GCC = CompiledLanguage(
     ),
     warm=fast_linking("{gcc}", _SELF_TEST, "libgcc_s"),
     self_test=_SELF_TEST,
-    tests=JoinedTests(partial(join, headers=C_HEADERS, source_name="main.c"), FAILED_ASSERTION),
+    tests=JoinedTests(partial(join, headers=C_HEADERS, source_name="main.c"), FAILED_ASSERTION, empty=NO_TESTS),
 )
 CLANG = replace(
     GCC,

@@ -24,7 +24,9 @@ GCC = CompiledLanguage(
     ),
     warm=c.fast_linking("{g++}", "int main() { try { throw 1; } catch (int) { return 0; } }\n"),
     self_test='#include <iostream>\nint main() { std::cout << "ready\\n"; }\n',
-    tests=JoinedTests(partial(c.join, headers=c.CPP_HEADERS, source_name="main.cpp"), c.FAILED_ASSERTION),
+    tests=JoinedTests(
+        partial(c.join, headers=c.CPP_HEADERS, source_name="main.cpp"), c.FAILED_ASSERTION, empty=c.NO_TESTS
+    ),
 )
 CLANG = replace(
     GCC,

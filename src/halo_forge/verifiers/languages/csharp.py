@@ -129,6 +129,7 @@ def _compiled_by(compiler: Tool, *options: str) -> CompiledLanguage:
             re.compile(rb"halo-forge: assertion failed"),
             compile=(*command, "-main:HaloForgeEnd", "{source}"),
             stub="throw null;\n",
+            empty="class HaloForgeEmpty { public static void Main() {} }",
         ),
         run_env={"MONO_GC_PARAMS": "max-heap-size={heap_mb}m"},  # otherwise Mono crashes at the limit with status 0
         address_space=False,

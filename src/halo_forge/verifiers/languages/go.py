@@ -150,7 +150,7 @@ GO = CompiledLanguage(
     self_test='package main\n\nimport "fmt"\n\nfunc main() { fmt.Println("ready") }\n',
     tests=JoinedTests(
         join, re.compile(rb"^\s*--- FAIL: (?!.*^panic: )", re.M | re.S),
-        compile=("/bin/sh", "-c", _LINK_CACHE, "{warm}", *_BUILD_TESTS),
+        compile=("/bin/sh", "-c", _LINK_CACHE, "{warm}", *_BUILD_TESTS), empty="func main() {}",
     ),
     compile_env={
         "GOENV": "off", "GO111MODULE": "off", "GOPROXY": "off", "GOTOOLCHAIN": "local", "GOTELEMETRY": "off",

@@ -55,6 +55,7 @@ _COMPILE = (
     "-encoding", "UTF-8", "-proc:none", "{flags}", "-d", "made", "{source}",
 )  # fmt: skip
 _SELF_TEST = 'public class Ready { public static void main(String[] a) { System.out.println("ready"); } }\n'
+_NO_TESTS = "class HaloForgeEmpty { public static void main(String[] args) {} }"
 _RUN = (
     "{java}", *_FEW_THREADS, "-Xms16m", "-Xmx{heap_mb}m", _DEEP_STACK,
     "-Xlog:disable", "-Xlog:all=warning:stderr", "-DONLINE_JUDGE=true", "-cp", "made",
@@ -111,7 +112,7 @@ JAVA = CompiledLanguage(
     product="made/",
     run=(*_RUN, "{main}"),
     self_test=_SELF_TEST,
-    tests=JoinedTests(_join, re.compile(rb"java\.lang\.AssertionError"), run=(*_RUN, "-ea", "{main}")),
+    tests=JoinedTests(_join, re.compile(rb"java\.lang\.AssertionError"), run=(*_RUN, "-ea", "{main}"), empty=_NO_TESTS),
     # An archive of the compiler's own classes as they are in memory, which shortens its start.
     warm=Warm(
         source="import java.util.*; import java.util.stream.*;\n" + _SELF_TEST,

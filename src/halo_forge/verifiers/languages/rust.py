@@ -132,6 +132,7 @@ def _resolve_rustup(found: Path) -> Path:
 
 
 _FAILED_ASSERTION = re.compile(rb"\bassertion .*failed")
+_NO_TESTS = "fn main() {}"
 _RUSTC = Tool("rustc", "apt install rustc", locate=_resolve_rustup)
 _CC = Tool("cc", "apt install gcc libc6-dev")
 RUSTC = CompiledLanguage(
@@ -144,14 +145,14 @@ RUSTC = CompiledLanguage(
     ),
     flags=("--edition=2021", "-C", "opt-level=2", "-C", "codegen-units=1"),
     self_test='fn main() { println!("ready"); }\n',
-    tests=JoinedTests(partial(join, has_crates=False), _FAILED_ASSERTION),
+    tests=JoinedTests(partial(join, has_crates=False), _FAILED_ASSERTION, empty=_NO_TESTS),
 )  # fmt: skip
 CARGO = replace(
     RUSTC,
     tools=(Tool("cargo", "apt install cargo", locate=_resolve_rustup), _RUSTC, _CC),
     compile=("/bin/sh", "-c", _BUILD, "{cargo}", "{rustc}", "{cc}", "{source}", "{flags}"),
     flags=("--release",),
-    tests=JoinedTests(join, _FAILED_ASSERTION),
+    tests=JoinedTests(join, _FAILED_ASSERTION, empty=_NO_TESTS),
 )
 
 TOOLCHAINS = {"rustc": RUSTC, "cargo": CARGO}

@@ -1,0 +1,202 @@
+"""What a model may be told about a failure (`Verdict.errors`), given that its program has seen hidden tests.
+
+Such a program can put a hidden input into anything that it prints or raises, also by accident: ``KeyError: 'x'``. So no
+text of it is passed on. Instead, known names and messages are looked up in it, and a new text is made of those. A case
+whose input the prompt shows, or that has none, hides nothing from the program, so its output is passed on whole.
+
+Limits: which test fails, and how, always tells a few bits about the tests.
+"""
+
+from __future__ import annotations
+
+import builtins
+import functools
+import re
+
+from halo_forge.types import Case, Execution, Outcome, Problem
+from halo_forge.verifiers.feedback import example
+
+_MOST_READ = 4000  # characters at each end of an output
+_WORD = re.compile(r"[A-Za-z_]\w*")
+_EXCEPTIONS = {
+    *(name for name, kind in vars(builtins).items() if isinstance(kind, type) and issubclass(kind, BaseException)),
+    *("RangeError", "DivisionByZeroError", "ArgumentCountError", "StackOverflowError", "OutOfMemoryError"),
+    *("out_of_range", "length_error", "invalid_argument", "logic_error", "runtime_error", "bad_alloc"),
+    *(
+        f"{name}Exception"
+        for name in (
+            *("Argument", "ArgumentNull", "ArgumentOutOfRange", "Arithmetic", "ArrayIndexOutOfBounds", "ClassCast"),
+            *("ConcurrentModification", "DivideByZero", "Format", "IllegalArgument", "IllegalState", "IndexOutOfRange"),
+            *("IndexOutOfBounds", "InputMismatch", "InvalidCast", "InvalidOperation", "KeyNotFound", "NoSuchElement"),
+            *("NegativeArraySize", "NotImplemented", "NullPointer", "NullReference", "NumberFormat", "Overflow"),
+            *("Runtime", "StackOverflow", "StringIndexOutOfBounds", "UnsupportedOperation"),
+        )
+    ),
+}
+_SIGNALS = {4: "SIGILL", 6: "SIGABRT", 7: "SIGBUS", 8: "SIGFPE", 11: "SIGSEGV"}
+_TYPES = {"NoneType", "function", "generator", "method", "module", "dict_keys", "dict_values", "dict_items", "null"}
+_KNOWN_WORDS = {*vars(builtins), *_TYPES, "undefined"}
+# How the usual messages of runtimes begin. NAME stands for a word of the prompt or the answer, N for a digit.
+_MESSAGES = """\
+name 'NAME' is not defined
+No module named 'NAME'
+cannot import name 'NAME'
+module 'NAME' has no attribute 'NAME'
+cannot access local variable 'NAME'
+local variable 'NAME' referenced before assignment
+'NAME' object has no attribute 'NAME'
+'NAME' object is not (iterable|subscriptable|callable|an iterator|reversible)
+'NAME' object does not support item (assignment|deletion)
+'NAME' object cannot be interpreted as an integer
+'[<>]=?' not supported between instances of 'NAME' and 'NAME'
+object of type 'NAME' has no len\\(\\)
+argument of type 'NAME' is not iterable
+cannot unpack non-iterable NAME object
+unhashable type: 'NAME'
+unsupported operand type\\(s\\) for [-+*/%&|^<>]{1,2}=?: 'NAME' and 'NAME'
+can only concatenate NAME \\(not "NAME"\\)
+can't multiply sequence by non-int of type 'NAME'
+expected str instance, NAME found
+(list|string|tuple) indices must be integers
+NAME\\(\\) missing N required positional arguments?
+NAME\\(\\) takes N positional arguments? but N (was|were) given
+NAME\\(\\) got an unexpected keyword argument
+NAME\\(\\) (arg is an empty sequence|iterable argument is empty)
+((list|string|tuple|pop|list assignment) )?index out of (range|bounds)
+pop from (an )?empty (list|set|deque)
+invalid literal for int\\(\\)
+could not convert string to float
+(not enough|too many) values to unpack
+(integer )?(division|modulo|divide) (or modulo )?by zero
+math domain error
+substring not found
+is not in list
+EOF when reading a line
+maximum recursion depth exceeded
+(dictionary|Set) changed size during iteration
+NAME is not (defined|a function|iterable)
+Cannot (read|set) properties of (undefined|null)
+Assignment to constant variable
+Maximum call stack size exceeded
+Call to undefined function NAME
+NAME: (command not found|unbound variable)
+attempt to (add|subtract|multiply|negate|shift left|shift right) with overflow
+called `(Option|Result)::unwrap\\(\\)` on an? `(None|Err)` value
+slice bounds out of range
+assignment to entry in nil map
+nil pointer dereference
+stack overflow
+"""
+# Such as ``Sample Input 1`` or ``**Output:**``: on a line of its own, or before a colon.
+_LABEL = r"[^\w\n]*+(?:(?:sample|example|expected) )?{}(?: ?#?\d+)?+(?:[^\w\n]*+\n(?:```\w*\n)?|[*_]*:[*_]* ?`?)"
+_INPUT, _OUTPUT = (_LABEL.format(word) for word in ("input", "output"))
+
+
+def own_exception(output: str, known: str) -> str:
+    """The class and the message of the exception in a program's `output`, without values; empty if there is none.
+
+    Args:
+        known: what the model has seen or written.
+    """
+    if len(output) > 2 * _MOST_READ:
+        output = f"{output[:_MOST_READ]}\n{output[-_MOST_READ:]}"
+    words = {*_WORD.findall(known), *_KNOWN_WORDS}
+    names = _EXCEPTIONS | {word for word in words if word.endswith(("Error", "Exception"))}
+    name = next((word for word in reversed(_WORD.findall(output)) if word in names), "")
+    said = output.rpartition(f"{name}: ")[2].partition("\n")[0] if name else ""
+    if not said or not any(f"{quote}{said}{quote}" in known for quote in "\"'"):  # else the answer has it as a literal
+        found = [match for message in _messages() for match in message.finditer(output)]
+        last = max(found, key=lambda match: (match.end(), -match.start()), default=None)
+        said = "" if last is None else _with_known_names(last, words)
+    return ": ".join(filter(None, (name, said)))
+
+
+@functools.cache
+def _messages() -> list[re.Pattern[str]]:
+    """A group is a NAME."""
+    plain = (re.sub(r"(?<!\\)\((?!\?)", "(?:", line) for line in _MESSAGES.splitlines())
+    return [re.compile(re.sub(r"\bN\b", r"\\d", line).replace("NAME", r"(?<!\w)(\w++)")) for line in plain]
+
+
+def _with_known_names(message: re.Match[str], words: set[str]) -> str:
+    text = message[0]
+    for group in range(message.re.groups, 0, -1):
+        if message[group] not in words:
+            start, end = (place - message.start() for place in message.span(group))
+            text = f"{text[:start]}...{text[end:]}"
+    return text
+
+
+def crash(execution: Execution, known: str) -> str:
+    """Why a program that has seen hidden tests crashed, with the last line of the answer that its output quotes.
+
+    Its exit status is left out, because it can be a hidden number.
+    """
+    stderr = execution.stderr.decode(errors="replace")
+    own_lines = {line.strip() for line in known.splitlines() if _WORD.search(line)}
+    quoted = [line.strip() for line in stderr[-_MOST_READ:].splitlines() if line.strip() in own_lines]
+    found = own_exception(stderr, known)
+    if not found and execution.signal in _SIGNALS:
+        found = f"It was ended by {_SIGNALS[execution.signal]}."
+    return f"{found}\nin the line: {quoted[-1]}" if found and quoted else found
+
+
+def hides_nothing(problem: Problem, case: Case) -> bool:
+    """Whether a program learns nothing hidden from this case: it has no input, or the prompt shows it."""
+    return problem.interactor is None and (not case.stdin.strip() or _is_example(problem, case))
+
+
+def _is_example(problem: Problem, case: Case) -> bool:
+    """Whether the prompt shows this case, after the words "Input" and "Output"."""
+    if len(case.stdin) + len(case.expected_output) > 2 * len(problem.prompt):
+        return False
+    prompt, stdin, expected = map(_without_blanks, (problem.prompt, case.stdin, case.expected_output))
+    if stdin not in prompt or expected not in prompt:
+        return False
+    shown = rf"^{_INPUT}(?-i:{re.escape(stdin)})`?\n(?:```\n)?{_OUTPUT}(?-i:{re.escape(expected)})`?$"
+    return re.search(shown, prompt, re.MULTILINE | re.IGNORECASE) is not None
+
+
+def _without_blanks(text: str) -> str:
+    return "\n".join(" ".join(line.split()) for line in text.splitlines() if line.strip())
+
+
+def of_case(problem: Problem, number: int, execution: Execution, failure: tuple[Outcome, str], answer: str) -> str:
+    """The errors of a program that failed the case with this number, from 1."""
+    case, (outcome, detail) = problem.cases[number - 1], failure
+    if hides_nothing(problem, case):
+        if outcome is not Outcome.WRONG_ANSWER:  # then `detail` is not that of a comparison or a checker
+            return f"{example(case.stdin, None, None)}\n{detail}"
+        printed = execution.stdout.decode(errors="replace")
+        return example(case.stdin, case.expected_output if _is_example(problem, case) else None, printed)
+    why = crash(execution, f"{problem.prompt}\n{answer}") if outcome is Outcome.RUNTIME_ERROR else ""
+    return f"Test {number} of {len(problem.cases)} fails. Its input is hidden.\n{why}"
+
+
+def of_suite(problem: Problem, answer: str, *, test: str, line: str, exception: str) -> str:
+    """The errors of a Python answer that failed a suite.
+
+    Args:
+        test: the name of the first test that failed, perhaps with its parameters.
+        line: the line of the suite at which it failed.
+        exception: what was raised there.
+    """
+    defined = set(re.findall(r"\b(?:def|class) +(\w+)", problem.tests or ""))
+    names = [name for name in re.split(r"\.|::", re.split(r"[\[( ]", test)[0]) if name in defined][-2:]
+    found = f"The test {'.'.join(names)} fails." if names else "A hidden test fails."
+    if line and line in {shown.strip() for shown in problem.prompt.splitlines()}:
+        found = f"This test fails: {line}"
+    if exception.startswith(("AssertionError", "Failed")):
+        return found
+    return f"{found}\n{own_exception(exception, f'{problem.prompt} {problem.entry_point} {answer}')}"
+
+
+def also_without_tests(with_tests: str, without_tests: str) -> str:
+    """The lines of a compiler that has never seen the tests, as far as it says the same when they are there."""
+
+    def blurred(line: str) -> str:  # line numbers and secret names may differ
+        return re.sub(r"_[0-9a-f]{16}|[\d\s]", "", line)
+
+    real = set(map(blurred, with_tests.splitlines()))
+    kept = "\n".join(line for line in without_tests.splitlines() if blurred(line) in real)
+    return kept if _WORD.search(kept) else "It does not fit the tests. Keep the names and types that the task gives."
