@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from functools import cached_property
 from pathlib import PurePosixPath
 
@@ -36,6 +36,24 @@ class Tree:
 
 
 @dataclass(frozen=True, slots=True)
+class Dependencies:
+    """What is prepared once for a project's commands (docs/dependencies.md). Paths are those of the project's files.
+
+    Attributes:
+        npm: the path of a ``package-lock.json``.
+        maven: the coordinates of jars.
+        cargo: the path of a ``Cargo.toml``.
+        setup: a shell command that fills ``$PREBUILT``. It runs in the sandbox, and sees only `setup_files`.
+    """
+
+    npm: str | None = None
+    maven: tuple[str, ...] = ()
+    cargo: str | None = None
+    setup: str | None = None
+    setup_files: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class Project:
     """What an answer changes, and how the result is tested (docs/projects.md).
 
@@ -55,6 +73,7 @@ class Project:
     files: Mapping[str, str] = field(default_factory=dict, hash=False)
     expected_tests: tuple[str, ...] = ()
     reference: Mapping[str, str] = field(default_factory=dict, hash=False)
+    dependencies: Dependencies = Dependencies()
 
     def paths(self) -> list[str]:
         """The paths of all files, before an answer changes any."""
@@ -74,7 +93,8 @@ class Project:
         """What decides a verdict, for `halo_forge.types.Problem.hash`."""
         expected = self.expected_tests or dict(self.reference)
         parts = {"editable": self.editable, "build": self.build, "test": self.test, "expected": expected}
-        return {"tree": self.tree.digest, "files": dict(self.files), **parts}
+        needs = {name: value for name, value in asdict(self.dependencies).items() if value}
+        return {"tree": self.tree.digest, "files": dict(self.files), **parts, **needs}
 
 
 def is_inside(path: str) -> bool:

@@ -7,7 +7,7 @@ import shutil
 import signal
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -164,10 +164,10 @@ def test_a_machine_with_another_halo_forge_is_left_out(halo: CommandLine, cluste
 
 
 @contextmanager
-def judge_server(*options: str) -> Iterator[tuple[str, subprocess.Popen[str]]]:
+def judge_server(*options: str, env: Mapping[str, str] | None = None) -> Iterator[tuple[str, subprocess.Popen[str]]]:
     """`halo-forge serve` and its address."""
     command = [HALO_FORGE, "serve", "--port", "0", *options]
-    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, env=CommandLine.environment(env)) as process:
         assert process.stderr is not None
         found = re.search(r"http://127\.0\.0\.1:\d+", process.stderr.readline())
         assert found is not None
@@ -200,6 +200,45 @@ def test_servers_judge_like_this_machine(halo: CommandLine) -> None:
     machines = halo.json("spread.json")["run"]["cluster"]["machines"]
     assert machines.keys() == {first.removeprefix("http://"), second.removeprefix("http://")}
     assert sum(machines.values()) == 400
+
+
+def write_project(halo: CommandLine) -> tuple[str, ...]:
+    """A project with a binary and an executable file and a setup, a right and a wrong answer; and the run's words."""
+    (halo.directory / "tree").mkdir()
+    (halo.directory / "tree/data").write_bytes(bytes(range(256)))
+    test = halo.directory / "tree/test"
+    test.write_text('#!/bin/sh\ncmp data "$PREBUILT/data" && sh a.sh && [ $(ulimit -t) -ge 60 ] && echo "ok 1 - a"')
+    test.chmod(0o755)
+    needs = {"setup": 'cp data "$PREBUILT"', "setup_files": "data"}
+    project = {"tree": "tree", "editable": "a.sh", "test": './test >"$REPORT"', "expected_tests": "a"}
+    halo.write("p.jsonl", {"id": "p", "prompt": "Do it.", "project": {**project, "dependencies": needs}})
+    halo.write("samples.jsonl", *({"task_id": "p", "solution": f"a.sh\n```\nexit {n}\n```"} for n in (0, 1)))
+    assert halo("data", "prepare", "p.jsonl").status == 0
+    return ("benchmark", "score", "samples.jsonl", "-p", "p.jsonl", "--k", "1", "-o", "r.json", "--cluster")
+
+
+def test_a_server_judges_projects_once_its_owner_has_prepared_them(halo: CommandLine) -> None:
+    score, there = write_project(halo), {"XDG_CACHE_HOME": str(halo.directory / "cache")}
+    with judge_server(env=there) as (address, _):
+        assert "is left out: it lacks bash setup" in halo(*score, address).err
+        assert halo("data", "prepare", "p.jsonl", env=there).status == 0
+        answer = halo(*score, address)
+    assert answer.status == 0, answer.err
+    assert [verdict[2] for verdict in verdicts(halo, "r")] == ["accepted", "runtime_error"]
+
+
+@pytest.mark.nightly
+def test_a_node_prepares_its_own_dependencies(halo: CommandLine, cluster: RayCluster) -> None:
+    score, cache = write_project(halo), halo.directory / "cache"
+    for node in cluster.nodes:
+        kill(node)
+    own = cluster.add_node(env={"XDG_CACHE_HOME": str(cache)})
+    answer = cluster.halo(halo.directory, *score, ADDRESS)
+    kill(own)
+    cluster.nodes = [cluster.add_node(), cluster.add_node()]
+    assert answer.status == 0, answer.err
+    assert [verdict[2] for verdict in verdicts(halo, "r")] == ["accepted", "runtime_error"]
+    assert list(cache.glob("halo-forge/dependencies/*/prebuilt/data"))
 
 
 def test_servers_that_judge_otherwise_are_refused(halo: CommandLine) -> None:

@@ -9,6 +9,7 @@ from halo_forge.cli.terminal import out
 from halo_forge.errors import UserError
 from halo_forge.problems import load_problems, problem_set_names
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
+from halo_forge.problems.exercism import polyglot
 from halo_forge.report.terminal import plain_table
 
 _SHOWN = 200  # characters of a prompt, at most
@@ -41,6 +42,7 @@ def list_sets() -> None:
         column.min_width = max(len(str(cell)) for cell in column.cells)
     out().print("\nFor training, from the hub too; NAME:test is the test split (docs/datasets.md):\n")
     out().print(table, soft_wrap=True)
+    out().print(f"\nFrom GitHub: {polyglot.NAME}[:LANGUAGE], Aider's exercises in six languages (docs/polyglot.md).")
     out().print(
         "\nOthers of the hub: OWNER/DATASET[:CONFIG][:SPLIT]. Your own: a .jsonl, .csv or .parquet file, one problem a "
         "line (docs/formats.md)."

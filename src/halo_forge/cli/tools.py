@@ -15,6 +15,7 @@ from rich.text import Text
 from halo_forge import __version__
 from halo_forge.cli.terminal import out
 from halo_forge.cli.verbs.benchmark import FIRST_RUN
+from halo_forge.dependencies import store
 from halo_forge.errors import EngineUnfit, SandboxError, ToolchainError, pip_install
 from halo_forge.judge.client import default_workers
 from halo_forge.models.built_in import MODELS, cached
@@ -117,6 +118,8 @@ def run_doctor() -> int:
             findings.append(Finding("sandbox", f"{sandbox.tier.value}, {sandbox.description.partition(' at ')[0]}"))
             findings += _languages(sandbox)
             gaps, why_not_strict = sandbox.gaps, sandbox.why_not_strict
+    if prepared := store.installed():
+        findings.append(Finding("dependencies", f"{len(prepared)} prepared, in {store.root()}"))
     findings += _engines()
     for name, model in MODELS.items():
         findings.append(

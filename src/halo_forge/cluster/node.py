@@ -15,13 +15,14 @@ from pathlib import Path
 
 from halo_forge import __version__
 from halo_forge.cluster.dispatch import Answer
+from halo_forge.dependencies import store
 from halo_forge.errors import HaloForgeError, ToolchainError
 from halo_forge.sandbox.base import Tier
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.types import Language, Limits, Problem, Verdict
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.interpreter import find_interpreter
-from halo_forge.verifiers.registry import AUTO, default_judges, open_verifier
+from halo_forge.verifiers.registry import AUTO, AutoVerifier, default_judges, open_verifier
 from halo_forge.verifiers.verdict import judge
 
 
@@ -81,7 +82,7 @@ class NodeJudge:
     """Judges batches of samples. The methods are called from outside, several at a time."""
 
     def open(self, settings: JudgeSettings, problems: Mapping[str, Problem], threads: int) -> tuple[Installation, Tier]:
-        """Open the sandbox and the verifier, and return what they are.
+        """Open the sandbox and the verifier, prepare the problems' dependencies, and return what they are.
 
         Raises:
             HaloForgeError: one of them does not work on this machine.
@@ -93,6 +94,11 @@ class NodeJudge:
         context = JudgeContext(sandbox, settings.limits, settings.compile_flags, python)
         self._verifier = open_verifier(settings.verifier, context)
         tools = dict(self._verifier.prepare(settings.languages))
+        if isinstance(self._verifier, AutoVerifier):
+            judged = (problem for problem in problems.values() if problem.fault is None)
+            for dependency in self._verifier.projects.in_order_of_preparing(judged):
+                dependency.prepare()
+                tools |= store.versions([dependency])
         packages = {} if python is None else dict(python.packages or {})
         return Installation(installed_version(), tools, packages), sandbox.tier
 

@@ -1,11 +1,12 @@
 """Servers of ``halo-forge serve`` that judge for a run, without Ray.
 
-Limits: a server judges with its own compiler flags. Every request carries its problem, so large tests are judged faster
-on a Ray cluster.
+Limits: a server judges with its own compiler flags, and prepares no dependencies. Every request carries its problem,
+so large tests are judged faster on a Ray cluster.
 """
 
 from __future__ import annotations
 
+import base64
 import json
 import os
 import socket
@@ -18,7 +19,9 @@ import httpx
 from halo_forge.cluster.dispatch import Answer, JudgeLost, ProcessorsBusy
 from halo_forge.cluster.node import Installation, JudgeSettings
 from halo_forge.errors import JudgeError, ToolchainError, UserError, first_line
+from halo_forge.project import Tree
 from halo_forge.types import JSONObject, Language, Limits, Outcome, Problem, SampleKey, Verdict
+from halo_forge.verifiers.project.verifier import project_limits
 from halo_forge.verifiers.registry import AUTO
 
 _CONNECT_S = 10.0
@@ -107,7 +110,7 @@ class ServerJudge:
         for group in groups.values():
             problem, same = group[0].problem(self._problems), [answer.sample for answer in group]
             texts = [{"text": sample.text, "form": sample.form} for sample in same]
-            response = self._post("/verdicts", {"problem": asdict(problem), "answers": texts})
+            response = self._post("/verdicts", {**_as_json(problem), "answers": texts})
             if response.is_error:
                 raise JudgeError(f"{self.machine} refuses it: {response.text}")
             for sample, verdict in zip(same, response.json()["verdicts"], strict=True):
@@ -146,9 +149,19 @@ class ServerJudge:
         return ToolchainError(why)
 
 
+def _as_json(problem: Problem) -> JSONObject:
+    """The problem for a request. A project's tree travels beside it, because JSON has no bytes."""
+    if problem.project is None:
+        return {"problem": asdict(problem)}
+    tree, without = problem.project.tree, asdict(replace(problem, project=replace(problem.project, tree=Tree())))
+    without["project"]["tree"] = {}
+    files = {path: base64.b64encode(content).decode() for path, content in tree.files.items()}
+    return {"problem": without, "tree": files, "executable": sorted(tree.executable)}
+
+
 def _with_own_limits(problem: Problem, limits: Limits) -> Problem:
     """The problem with the run's limits where it has none, because a server does not know the run."""
-    own = problem.limits
+    own, limits = problem.limits, limits if problem.project is None else project_limits(limits)
     return replace(
         problem,
         limits=replace(

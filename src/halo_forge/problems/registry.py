@@ -27,9 +27,10 @@ from typing import Any
 
 from halo_forge import __version__
 from halo_forge.errors import ProblemFileError, UserError, quote
-from halo_forge.problems import composed, hub, humaneval, jsonl, kattis, rows
+from halo_forge.problems import composed, exercism, hub, humaneval, jsonl, kattis, rows
 from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
+from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.files import Record, Source, open_file, read_records, stem
 from halo_forge.problems.rows import FORMATS
 from halo_forge.problems.selection import ALL, Selection
@@ -120,6 +121,8 @@ def load(name_or_path: str, selection: Selection = ALL) -> ProblemSet:
     name, colon, number = name_or_path.partition(":")
     if colon and name == composed.NAME:
         return composed.load(number).selected(selection)
+    if name == polyglot.NAME:
+        return polyglot.load(name_or_path, selection)
     if (of_plugin := _plugin_set(name_or_path)) is not None:
         return of_plugin.selected(selection)
     return _load_from_hub(name_or_path, selection) or _read_file(name_or_path, selection)
@@ -177,9 +180,11 @@ def _read_file(path: str, selection: Selection) -> ProblemSet:
             return packages
         if os.path.isfile(inside := os.path.join(path, SET_FILE)):
             return replace(_read_file(inside, selection), name=name, source=path)
+        if (exercises := exercism.load(name, Path(path), source, selection)) is not None:
+            return exercises
     if os.path.isfile(path):
         source = replace(source, folder=Path(path).absolute().parent.resolve())
-    known = [*names(), *(name for name in BENCHMARKS if ":" not in name)]
+    known = [*names(), polyglot.NAME, *(name for name in BENCHMARKS if ":" not in name)]
     with open_file(path, source, known) as stream:
         return _build(stem(path), path, read_records(stream, source), source, selection)
 

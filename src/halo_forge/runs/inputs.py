@@ -15,6 +15,7 @@ from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.files import Source, open_file, read_text
 from halo_forge.problems.registry import load_rows
 from halo_forge.problems.selection import Selection
+from halo_forge.runs.dependencies import mark_unavailable
 from halo_forge.runs.events import Listener, Note, Waiting, waiting
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.outputs import safe_name
@@ -53,6 +54,7 @@ def choose_problems(spec: RunSpec) -> ChosenProblems:
     else:
         problems = load_rows(spec.prompts, Selection.of(spec.limit, spec.since, spec.until, spec.shuffle))
         problems = problems if only is None else problems.only(only)
+    problems = mark_unavailable(problems)
     chosen = ChosenProblems(problems, None, {})
     if spec.shard is not None:
         shard, where = Shard.parse(spec.shard), spec.prompts if isinstance(spec.prompts, str) else problems.name

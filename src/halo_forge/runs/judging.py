@@ -17,6 +17,7 @@ from halo_forge.hardware.session import Session, decode_session, encode_session
 from halo_forge.problems.base import ProblemSet
 from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.runs.counts import Counts, reporting
+from halo_forge.runs.dependencies import dependency_versions, mark_unavailable
 from halo_forge.runs.events import Listener, Note
 from halo_forge.runs.identity import with_tiers
 from halo_forge.runs.pipeline import Pipeline
@@ -136,7 +137,8 @@ def open_judging(
         tools = dict(verifier.prepare(languages))
         if all(problem.test_style is not TestStyle.PYTEST for problem in problems.problems):
             tools.pop("pytest", None)  # Python's verifier lists it even if no problem uses it
-        problems = as_judged(problems, settings.verifier, listener)
+        problems = mark_unavailable(as_judged(problems, settings.verifier, listener))
+        tools |= dependency_versions(verifier, problems, listener)
         special_judge.prepare(problems.problems)
         workers = settings.worker_count
         judging = Judging(problems, verifier, context, sandbox, tools, workers, protocol=protocol)

@@ -11,12 +11,12 @@ import hmac
 import json
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from http import HTTPStatus
 from typing import Any
 
 from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, Counter, Gauge, Histogram, generate_latest
-from pydantic import BaseModel, ValidationError
+from pydantic import Base64Bytes, BaseModel, ValidationError
 from starlette.applications import Starlette
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
@@ -24,8 +24,10 @@ from starlette.routing import Route
 
 from halo_forge import __version__
 from halo_forge.cluster.node import Installation, installed_version
+from halo_forge.dependencies.store import installed
 from halo_forge.errors import ToolchainError, UserError
 from halo_forge.judge import Judge
+from halo_forge.project import Tree, is_inside
 from halo_forge.rewards import answer_of, problem_of
 from halo_forge.rewards.episodes import last_code
 from halo_forge.rewards.settings import Settings
@@ -62,6 +64,17 @@ class VerdictsRequest(BaseModel):
 
     problem: Problem
     answers: list[_Answer]
+    tree: dict[str, Base64Bytes] = {}  # of a project
+    executable: frozenset[str] = frozenset()
+
+    def whole_problem(self) -> Problem:
+        """The problem with its tree. All of it comes from the request: nothing names a file of this machine."""
+        if self.problem.project is None:
+            return self.problem
+        project = replace(self.problem.project, tree=Tree(self.tree, self.executable))
+        if not all(map(is_inside, (*project.paths(), *project.reference))):
+            raise UserError("the project has a file whose path is not inside it")
+        return replace(self.problem, project=project)
 
 
 class ToolsRequest(BaseModel):
@@ -201,7 +214,7 @@ class JudgeServer:
     async def _judge_samples(self, body: bytes) -> JSONObject:
         """Judge answers to one problem for a run of halo-forge on another machine (`halo_forge.cluster.servers`)."""
         asked = VerdictsRequest.model_validate(_json_object(body))
-        problem = asked.problem
+        problem = asked.whole_problem()
         samples = [Sample(problem.id, index, answer.text, answer.form) for index, answer in enumerate(asked.answers)]
         verdicts = [self._judge.submit_sample(problem, sample) for sample in samples]
         try:
@@ -214,7 +227,8 @@ class JudgeServer:
     async def _tools(self, body: bytes) -> JSONObject:
         """What this machine judges with, for the same runs."""
         languages = ToolsRequest.model_validate(_json_object(body)).languages
-        there = Installation(installed_version(), await self._programs.tools(languages), self._programs.packages)
+        tools = await self._programs.tools(languages) | installed()  # a request never has anything prepared
+        there = Installation(installed_version(), tools, self._programs.packages)
         return {"workers": self._workers, "installation": asdict(there), "sandbox": self._programs.tier}
 
     async def _get_reward(self, body: bytes) -> JSONObject | float:

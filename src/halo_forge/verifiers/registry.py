@@ -37,9 +37,9 @@ class AutoVerifier:
     def __init__(self, custom: Verifier, projects: ProjectVerifier, by_language: Mapping[Language, Verifier]) -> None:
         """Combine verifiers; `custom` judges the problems that bring a command."""
         self._custom = custom
-        self._projects = projects
+        self.projects = projects
         self.by_language = by_language
-        self._prepared: dict[Language, Mapping[str, str]] = {}  # with the versions of their tools
+        self._prepared: set[Language] = set()
         self._preparing = threading.Lock()
 
     @property
@@ -49,16 +49,16 @@ class AutoVerifier:
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
         """See `Verifier.prepare`. Looks only for the tools of `languages`."""
         versions: dict[str, str] = {}
-        needed = {language: verifier for language, verifier in self.by_language.items() if language in languages}
-        for name, verifier in {verifier.name: verifier for verifier in needed.values()}.items():
-            its_languages = frozenset(language for language, v in needed.items() if v.name == name)
-            versions |= (found := verifier.prepare(its_languages))
-            self._prepared |= dict.fromkeys(its_languages, found)
+        for language, verifier in self.by_language.items():
+            if language in languages:
+                self.projects.versions[language] = verifier.prepare(frozenset({language}))
+                versions |= self.projects.versions[language]
+        self._prepared |= languages
         return versions
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         if problem.project is not None:
-            return self._projects.verify(problem, sample, self._prepared.get(problem.language, {}))
+            return self.projects.verify(problem, sample)
         if (answered := as_answered(problem, sample)) is not problem:
             self._prepare_for_answer(answered.language)
             problem = answered
@@ -138,7 +138,7 @@ def _tools() -> tuple[tuple[Path, ...], str]:
     return installed_tools(spec for specs in TOOLCHAINS.values() for spec in specs)
 
 
-def _auto(context: JudgeContext) -> AutoVerifier:
+def auto_verifier(context: JudgeContext) -> AutoVerifier:
     """The verifier ``auto``. If several toolchains support a language, the first one judges it."""
     by_language: dict[Language, Verifier] = {Language.PYTHON: PythonVerifier(context)}
     for name, specs in TOOLCHAINS.items():
@@ -148,7 +148,7 @@ def _auto(context: JudgeContext) -> AutoVerifier:
 
 
 VERIFIERS: Mapping[str, Callable[[JudgeContext], Verifier]] = {
-    AUTO: _auto,
+    AUTO: auto_verifier,
     CUSTOM: lambda context: CustomVerifier(context, _tools),
     "python": PythonVerifier,
     **{name: functools.partial(_toolchain, name) for name in TOOLCHAINS},
@@ -157,7 +157,7 @@ VERIFIERS: Mapping[str, Callable[[JudgeContext], Verifier]] = {
 
 def default_judges(context: JudgeContext) -> dict[Language, str]:
     """The name of the verifier that ``auto`` uses for each language."""
-    return {language: verifier.name for language, verifier in _auto(context).by_language.items()}
+    return {language: verifier.name for language, verifier in auto_verifier(context).by_language.items()}
 
 
 def compiles_only(name: str) -> bool:

@@ -9,14 +9,14 @@ import typer
 
 from halo_forge.cli import options
 
-data = typer.Typer(no_args_is_help=True, help="Look at problem sets and check them.")
+data = typer.Typer(no_args_is_help=True, help="Look at problem sets, prepare them and check them.")
 
 Set = Annotated[
     str,
     typer.Argument(
         metavar="SET",
         parser=options.typed_path,
-        help="A name that `halo-forge data list` shows, composed:N, a data set of the hub, a file, or Kattis packages.",
+        help="A name that `halo-forge data list` shows, composed:N, a data set of the hub, a file, or a directory.",
     ),
 ]
 
@@ -84,6 +84,22 @@ class CheckOptions:
     shuffle: options.Shuffle = None
     sandbox: options.Sandbox = "auto"
     unsafe: options.Unsafe = False
+
+
+@data.command()
+def prepare(
+    problem_set: Set,
+    fresh: Annotated[bool, typer.Option("--fresh", help="Also prepare again what is there already.")] = False,
+    python: options.Python = None,
+    sandbox: options.Sandbox = "auto",
+    unsafe: options.Unsafe = False,
+) -> None:
+    """Fetch the packages that a set's projects need, and build what their answers share."""
+    from halo_forge.cli.data_prepare import prepare_set
+    from halo_forge.runs.spec import JudgingSettings
+
+    settings = JudgingSettings(python=python, sandbox=sandbox, unsafe=unsafe)
+    raise typer.Exit(prepare_set(problem_set, settings, fresh=fresh))
 
 
 models = typer.Typer(no_args_is_help=True, help="See and fetch models.")

@@ -13,16 +13,30 @@ from typing import Annotated
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, WrapValidator
 
+from halo_forge.dependencies import packages_of
+from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import closest, quote, quote_path
 from halo_forge.problems.fields import Characters, Text
 from halo_forge.problems.projects.prompt import project_prompt, whole_files
 from halo_forge.problems.projects.tree import read_tree
 from halo_forge.problems.records import Source
-from halo_forge.project import Project, Tree, is_inside, matches
+from halo_forge.project import Dependencies, Project, Tree, is_inside, matches
 from halo_forge.types import Problem
 
 _Texts = Annotated[list[Text], BeforeValidator(lambda value: [value] if isinstance(value, str) else value)]
 _TextOrPath = Annotated[Text, WrapValidator(lambda value, check: value if isinstance(value, Path) else check(value))]
+
+
+class DependenciesRecord(BaseModel):
+    """The key ``dependencies`` of a project (docs/dependencies.md)."""
+
+    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
+
+    npm: Text | None = None
+    maven: _Texts | None = None
+    cargo: Text | None = None
+    setup: Text | None = None
+    setup_files: _Texts | None = None
 
 
 class ProjectRecord(BaseModel):
@@ -38,6 +52,7 @@ class ProjectRecord(BaseModel):
     build: Text | None = None
     expected_tests: _Texts | None = None
     reference: dict[str, Characters] | None = None
+    dependencies: DependenciesRecord | None = None
 
 
 def with_project(problem: Problem, project: Project, shown: tuple[str, ...] = ()) -> Problem:
@@ -63,7 +78,23 @@ def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Pro
     )
     shown = _plain(fields.show or [])
     _check(project, shown)
+    if fields.dependencies is not None:
+        project = _with_dependencies(project, fields.dependencies)
     return with_project(problem, project, shown)
+
+
+def _with_dependencies(project: Project, fields: DependenciesRecord) -> Project:
+    npm, cargo = (path and path.removeprefix("./") for path in (fields.npm, fields.cargo))
+    declared = Dependencies(npm, tuple(fields.maven or ()), cargo, fields.setup, _plain(fields.setup_files or []))
+    for path in filter(None, (npm, cargo, *declared.setup_files)):
+        if project.text(path) is None:
+            raise ValueError(f"{quote(path)} in 'project.dependencies' is no file of the project; check the path")
+    project = replace(project, dependencies=declared)
+    try:
+        packages_of(project)
+    except DependencyError as error:
+        raise ValueError(f"'project.dependencies': {error}") from None
+    return project
 
 
 def _plain(paths: list[str]) -> tuple[str, ...]:

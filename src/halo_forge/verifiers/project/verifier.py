@@ -12,7 +12,7 @@ import hashlib
 import json
 import threading
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -20,11 +20,13 @@ from pathlib import Path, PurePosixPath
 
 from halo_forge import __version__
 from halo_forge.cache import cache_path, cached_directory
+from halo_forge.dependencies import packages_of, store
+from halo_forge.dependencies.store import Dependency, DependencyError
 from halo_forge.errors import JudgeError, quote
 from halo_forge.project import Project
-from halo_forge.sandbox.base import ResourceLimits
+from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.sandbox.environment import MEBIBYTE, speedups_enabled
-from halo_forge.types import Outcome, Problem, Sample, Verdict
+from halo_forge.types import Execution, Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.verifiers.caches import cache_error
 from halo_forge.verifiers.extract import Refusal
@@ -33,6 +35,7 @@ from halo_forge.verifiers.project import messages
 from halo_forge.verifiers.project.command import TestRun, project_command
 from halo_forge.verifiers.project.edits import edited_files
 from halo_forge.verifiers.project.reports import Status, results_of
+from halo_forge.verifiers.project.setup import setup_of
 
 _BUILD_AND_TEST_S = 55.0  # beyond the run's limit for a program, which makes a minute by default
 _TMP_MB = 1024  # beyond the tree
@@ -40,10 +43,15 @@ _CACHE, _PASSED = "references", "passed.json"
 
 
 class ProjectVerifier:
-    """Judges projects, in any language. Safe to use from several threads at once."""
+    """Judges projects, in any language. Safe to use from several threads at once.
+
+    Attributes:
+        versions: those of the tools of each language. Whoever tries the tools enters them.
+    """
 
     def __init__(self, context: JudgeContext, tools: Callable[[], tuple[tuple[Path, ...], str]]) -> None:
         """`tools` returns the directories and the search path of the tools that commands may use."""
+        self.versions: dict[Language, Mapping[str, str]] = {}
         self._context = context
         self._tools = tools
         self._python = own_interpreter() if context.python is None else context.python
@@ -51,10 +59,10 @@ class ProjectVerifier:
         self._of_reference: dict[str, Sequence[str] | str] = {}  # the tests that it passes, or why it fails
         self._faults: dict[str, set[str]] = {}  # of the untouched project
 
-    def verify(self, problem: Problem, sample: Sample, versions: Mapping[str, str]) -> Verdict:
-        """See `Verifier.verify`. `versions` are those of the tools of the problem's language."""
+    def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        """See `Verifier.verify`."""
         project, builder = _project(problem), VerdictBuilder(sample)
-        key = self._key(problem, versions)
+        key = self._key(problem)
         expected = self._expected(problem, key) if project.reference else project.expected_tests
         files = edited_files(problem, sample)
         if isinstance(files, Refusal):
@@ -68,8 +76,35 @@ class ProjectVerifier:
                 raise JudgeError(f"the project does not work here, with or without this answer: {min(shared)}")
         return verdict
 
-    def _key(self, problem: Problem, versions: Mapping[str, str]) -> str:
+    def dependencies(self, problem: Problem) -> list[Dependency]:
+        """The packages of a problem, followed by its setup. Which setup that is depends on the packages' versions."""
+        project, packages = problem.project, packages_of(problem.project)
+        if project is None or project.dependencies.setup is None:
+            return packages
+        run = partial(self._execute, dependencies=packages)
+        return [*packages, setup_of(project, problem.language, packages, self.versions.get(problem.language, {}), run)]
+
+    def in_order_of_preparing(self, problems: Iterable[Problem]) -> Iterator[Dependency]:
+        """Each dependency of the problems once. The caller prepares it before it takes the next one.
+
+        A setup is left out if one of its packages failed.
+        """
+        seen: set[Dependency] = set()
+        for problem in problems:
+            packages = packages_of(problem.project)
+            yield from (package for package in packages if package not in seen)
+            seen.update(packages)
+            if all((state := package.state()) and state.version for package in packages):
+                setups = set(self.dependencies(problem)) - seen
+                yield from setups
+                seen |= setups
+
+    def _key(self, problem: Problem) -> str:
         """What the reference's verdict depends on."""
+        try:
+            versions = {**self.versions.get(problem.language, {}), **store.versions(self.dependencies(problem))}
+        except DependencyError as error:
+            raise JudgeError(str(error)) from error
         machine = (__version__, self._context.sandbox.tier, versions, self._python.version, self._python.packages)
         content = (problem.hash, _project(problem).reference, self._limits(problem), machine)
         return hashlib.sha256(ascii(content).encode()).hexdigest()
@@ -114,27 +149,37 @@ class ProjectVerifier:
         return self._faults[problem.hash]
 
     def _run(self, problem: Problem, changed: Mapping[str, str]) -> TestRun:
+        command = project_command(_project(problem), changed, self._limits(problem), (), {})
+        return TestRun.of(self._execute(command, self.dependencies(problem)))
+
+    def _execute(self, command: Command, dependencies: Sequence[Dependency]) -> Execution:
+        """Run a command that sees all tools, and these dependencies."""
         tools, path = self._tools()
         python = self._python
         if python.packages is not None:
             path = f"{python.executable.parent}:{path}"
         env = {**python.env, "PATH": path, "PYTHON": str(python.executable), "PYTHONDONTWRITEBYTECODE": "1"}
-        read_only = tuple(dict.fromkeys([*python.read_only, *tools]))
-        command = project_command(_project(problem), changed, self._limits(problem), read_only, env)
-        return TestRun.of(self._context.run(command))
+        read_only = tuple(dict.fromkeys([*python.read_only, *tools, *([store.root()] if dependencies else [])]))
+        return self._context.run(replace(command, read_only=read_only, env=env | store.environment(dependencies)))
 
     def _limits(self, problem: Problem) -> ResourceLimits:
-        """Limits for building and testing together, unless the problem sets its own."""
-        own, usual, compiling = problem.limits, self._context.limits, self._context.compile_limits()
+        limits, compiling = problem.limits.apply(project_limits(self._context.limits)), self._context.compile_limits()
         tree_mb = sum(map(len, _project(problem).tree.files.values())) // MEBIBYTE
         return replace(
             compiling,
-            cpu_s=_BUILD_AND_TEST_S + usual.cpu_s if own.cpu_s is None else own.cpu_s,
-            memory_mb=max(compiling.memory_mb, usual.memory_mb) if own.memory_mb is None else own.memory_mb,
-            processes=compiling.processes if own.processes is None else own.processes,
+            cpu_s=limits.cpu_s,
+            memory_mb=limits.memory_mb,
+            processes=compiling.processes if problem.limits.processes is None else problem.limits.processes,
             tmp_mb=_TMP_MB + tree_mb,
             address_space=False,
         )
+
+
+def project_limits(usual: Limits) -> Limits:
+    """The limits for building and testing together, in a run that has the `usual` ones for a program."""
+    return replace(
+        usual, cpu_s=_BUILD_AND_TEST_S + usual.cpu_s, memory_mb=max(usual.compile_memory_mb, usual.memory_mb)
+    )
 
 
 def _project(problem: Problem) -> Project:

@@ -1,0 +1,62 @@
+"""Implements `data prepare`."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+
+from halo_forge.cli import NOT_DONE
+from halo_forge.cli.terminal import err, note, out, stoppable
+from halo_forge.dependencies import store
+from halo_forge.dependencies.store import Dependency
+from halo_forge.errors import Cancelled, ToolchainError, pluralise
+from halo_forge.problems import load_problems
+from halo_forge.runs.spec import JudgingSettings
+from halo_forge.sandbox.base import named_tier
+from halo_forge.sandbox.registry import open_sandbox
+from halo_forge.types import Limits
+from halo_forge.verifiers.base import JudgeContext
+from halo_forge.verifiers.interpreter import find_interpreter
+from halo_forge.verifiers.registry import auto_verifier
+
+
+def prepare_set(problem_set: str, settings: JudgingSettings, *, fresh: bool) -> int:
+    """Prepare the dependencies of a set, with a line for each. Returns the exit status."""
+    with err().status(f"reading {problem_set}"):
+        problems = [problem for problem in load_problems(problem_set).problems if problem.project is not None]
+    python = None if settings.python is None else find_interpreter(str(settings.python))
+    outcomes: list[bool] = []
+    with stoppable() as cancel:
+        sandbox = open_sandbox(unsafe=settings.unsafe, tier=named_tier(settings.sandbox), cancel=cancel)
+        with contextlib.closing(sandbox):
+            verifier = auto_verifier(JudgeContext(sandbox, Limits(), python=python))
+            for language in sorted({problem.language for problem in problems}):
+                try:
+                    verifier.prepare(frozenset({language}))
+                except ToolchainError as error:
+                    out().print(f"{language}: failed: {str(error).partition(' or choose')[0]}", soft_wrap=True)
+                    outcomes.append(False)
+                    continue
+                own = (problem for problem in problems if problem.language is language)
+                for dependency in verifier.projects.in_order_of_preparing(own):
+                    outcomes.append(_prepare(dependency, fresh=fresh))
+                    if cancel.is_set():
+                        raise Cancelled("stopped")
+    if not outcomes:
+        note(f"{problem_set} needs nothing prepared")
+    elif not all(outcomes):
+        note(f"{outcomes.count(False)} of {len(outcomes)} failed, so the problems that need them can't be judged")
+    else:
+        note(f"{pluralise(len(outcomes), 'dependency is', 'dependencies are')} ready, in {store.root()}")
+    return 0 if all(outcomes) else NOT_DONE
+
+
+def _prepare(dependency: Dependency, *, fresh: bool) -> bool:
+    started = time.monotonic()
+    with err().status(f"preparing {dependency.name}"):
+        state = dependency.prepare(fresh=fresh)
+    seconds = time.monotonic() - started
+    said = f"failed: {state.remark}" if state.version is None else state.version
+    why = f", because {state.remark}" if state.version and state.remark else ""
+    out().print(f"{dependency.name}: {said}{why}{f' ({seconds:.0f} s)' if seconds >= 1 else ''}", soft_wrap=True)
+    return state.version is not None

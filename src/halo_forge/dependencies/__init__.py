@@ -1,0 +1,30 @@
+"""What a project needs beside its own files: npm packages, jars and crates (docs/dependencies.md).
+
+A problem only names them. They are fetched once, outside the sandbox, and none of their code runs while that happens.
+`store` keeps them, and each other module knows one registry. What a project builds once is in
+`halo_forge.verifiers.project.setup`, because it needs the sandbox.
+"""
+
+from __future__ import annotations
+
+from halo_forge.dependencies import crates, maven, npm
+from halo_forge.dependencies.store import Dependency
+from halo_forge.project import Project
+
+
+def packages_of(project: Project | None) -> list[Dependency]:
+    """The packages that a project names.
+
+    Raises:
+        DependencyError: it names them wrongly, or names something that is no package of a registry.
+    """
+    if project is None:
+        return []
+    declared = project.dependencies
+    found = [maven.jar(coordinates) for coordinates in declared.maven]
+    if declared.npm is not None:
+        found.append(npm.locked_packages(project.text(declared.npm) or ""))
+    if declared.cargo is not None:
+        lock = project.text(declared.cargo.removesuffix(".toml") + ".lock")
+        found += crates.of_manifest(project.text(declared.cargo) or "", lock)
+    return found

@@ -1,0 +1,179 @@
+"""The directory in the user's cache that holds prepared dependencies, each in a directory of its own.
+
+The sandbox shows all of it, read-only, to every project that has dependencies. So there is one set of mounts, and one
+set of prestarted processes, however many dependencies a run has.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field
+from functools import cached_property
+from pathlib import Path
+
+from halo_forge.cache import cache_path, cached_directory, remove_directory
+from halo_forge.errors import UserError, quote
+
+_KIND = "dependencies"
+_STATE = "state.json"
+_TIMEOUT_S = 1800
+
+
+class DependencyError(UserError):
+    """A dependency is named wrongly, or can't be had."""
+
+
+@dataclass(frozen=True, slots=True)
+class State:
+    """What became of a dependency that was prepared.
+
+    Attributes:
+        version: what was installed, which is part of a run's identity; ``None`` if it failed.
+        remark: why it failed, or why something else was installed than what the problem names.
+    """
+
+    name: str
+    version: str | None
+    remark: str | None = None
+
+
+@dataclass(frozen=True)
+class Dependency:
+    """Something that is prepared as a whole.
+
+    Attributes:
+        name: its key in a run's ``tools``.
+        key: everything that says what it is.
+        install: fills an empty directory, and returns `State.version` and `State.remark`, or raises `DependencyError`.
+        variable: the environment variable by which commands find it.
+        entry: what that variable names, in its directory.
+    """
+
+    name: str
+    key: Hashable = field(repr=False)
+    install: Callable[[Path], tuple[str, str | None]] = field(compare=False)
+    variable: str
+    entry: str
+
+    @cached_property
+    def directory(self) -> Path:
+        return root() / cache_path(_KIND, self.key).name
+
+    def state(self) -> State | None:
+        """``None`` if it was never prepared."""
+        return _read_state(self.directory)
+
+    def prepare(self, *, fresh: bool = False) -> State:
+        """Install it, unless that was done before. A failure is stored too, and tried again by the next call.
+
+        Raises:
+            UserError: the cache can't be written.
+        """
+        try:
+            root().mkdir(parents=True, exist_ok=True)
+            lock = os.open(root(), os.O_RDONLY)
+        except OSError as error:
+            raise _unwritable(root(), error) from error
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX)  # a node of a cluster has several judges, which all begin with this
+            if fresh or (state := self.state()) is None or state.version is None:
+                remove_directory(self.directory)
+                cached_directory(_KIND, self.key, self._fill, _unwritable)
+        finally:
+            os.close(lock)
+        return self.state() or State(self.name, None, f"{self.directory} is damaged; delete it")
+
+    def _fill(self, directory: Path) -> None:
+        try:
+            state = State(self.name, *self.install(directory))
+        except DependencyError as error:
+            state = State(self.name, None, str(error))
+        (directory / _STATE).write_text(json.dumps(asdict(state)))
+        for path in (directory.parent, directory, *directory.rglob("*")):  # programs may run as a different user
+            if not path.is_symlink():
+                path.chmod(0o755 if path.stat().st_mode & 0o100 else 0o644)
+
+
+def root() -> Path:
+    """The directory that holds all dependencies, whether it exists or not."""
+    return cache_path(_KIND, None).parent.resolve()
+
+
+def installed() -> dict[str, str]:
+    """The versions of all dependencies that this machine has prepared, by name."""
+    states = filter(None, map(_read_state, sorted(root().glob("*"))))
+    return {state.name: state.version for state in states if state.version is not None}
+
+
+def versions(dependencies: Iterable[Dependency], set_name: str = "SET") -> dict[str, str]:
+    """The versions of some dependencies, by name.
+
+    Raises:
+        DependencyError: one of them is not there. The message names the command that prepares those of `set_name`.
+    """
+    found = {}
+    for dependency in dependencies:
+        state = dependency.state()
+        if state is None or state.version is None:
+            why = "is not prepared" if state is None else f"could not be prepared ({state.remark})"
+            advice = f"run: halo-forge data prepare {shlex.quote(set_name)}"
+            raise DependencyError(f"the dependency {quote(dependency.name)} {why}; {advice}")
+        found[dependency.name] = state.version
+    return found
+
+
+def environment(dependencies: Iterable[Dependency]) -> dict[str, str]:
+    """The variables by which commands find dependencies. Several paths are joined as in ``CLASSPATH``."""
+    paths: dict[str, list[str]] = {}
+    for dependency in dependencies:
+        paths.setdefault(dependency.variable, []).append(str(dependency.directory / dependency.entry))
+    return {variable: ":".join(values) for variable, values in paths.items()}
+
+
+def short_digest(key: object) -> str:
+    """A few digits that tell dependencies apart in their names and versions."""
+    return cache_path(_KIND, key).name[:8]
+
+
+def run_client(argv: Sequence[str], directory: Path, env: Mapping[str, str], telling: str) -> None:
+    """Run a registry's own client, with the user's settings for mirrors and proxies.
+
+    Raises:
+        DependencyError: it failed. The message has its first lines that match `telling`.
+    """
+    if shutil.which(argv[0]) is None:
+        raise DependencyError(f"{argv[0]} is not installed")
+    try:
+        done = subprocess.run(
+            argv,
+            cwd=directory,
+            env={**os.environ, **env},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=_TIMEOUT_S,
+            check=False,
+        )
+    except subprocess.TimeoutExpired:
+        raise DependencyError(f"{argv[0]} did not end within {_TIMEOUT_S} s") from None
+    if done.returncode != 0:
+        lines = done.stderr.decode(errors="replace").splitlines()
+        said = [line.strip() for line in lines if re.match(telling, line)] or lines[-1:]
+        raise DependencyError(f"{argv[0]} failed: {'; '.join(said[:3])[:300]}")
+
+
+def _read_state(directory: Path) -> State | None:
+    with suppress(OSError, ValueError, TypeError):
+        return State(**json.loads((directory / _STATE).read_bytes()))
+    return None
+
+
+def _unwritable(cache: Path, error: OSError) -> UserError:
+    return UserError(f"{cache}: {error.strerror or error}; set XDG_CACHE_HOME to a directory that you can write")

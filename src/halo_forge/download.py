@@ -1,0 +1,58 @@
+"""Downloads a file over HTTP, and unpacks an archive that a stranger made. The caller checks the content."""
+
+from __future__ import annotations
+
+import io
+import tarfile
+import zlib
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from halo_forge.errors import UserError, first_line
+from halo_forge.project import is_inside
+
+_TIMEOUT_S = 30.0
+_MAX_MB = 512
+
+
+class DownloadError(UserError):
+    """A server can't be reached, or does not have the file."""
+
+
+def download(url: str) -> bytes:
+    """The content of a file. Redirects are followed, and the usual variables such as ``HTTPS_PROXY`` apply."""
+    import httpx  # slow to import, and most runs download nothing
+
+    host = urlsplit(url).netloc.rpartition("@")[2]  # without a password
+    content = bytearray()
+    try:
+        with httpx.stream("GET", url, follow_redirects=True, timeout=_TIMEOUT_S) as response:
+            if not response.is_success:
+                raise DownloadError(f"{host} answers with HTTP {response.status_code}")
+            for chunk in response.iter_bytes():
+                content += chunk
+                if len(content) > _MAX_MB * 1024**2:
+                    raise DownloadError(f"{host} sends more than {_MAX_MB} MB")
+    except (httpx.HTTPError, httpx.InvalidURL) as error:
+        raise DownloadError(f"{host} can't be reached ({first_line(error)})") from error
+    return bytes(content)
+
+
+def unpack(archive: bytes, directory: Path) -> None:
+    """Write the regular files of a tar file, without the first name of their paths. Links and the like are left out.
+
+    Raises:
+        tarfile.TarError: it is damaged.
+    """
+    try:
+        with tarfile.open(fileobj=io.BytesIO(archive)) as members:
+            for member in members:
+                path = member.name.partition("/")[2]
+                if member.isreg() and not member.issparse() and is_inside(path):
+                    content = members.extractfile(member)
+                    assert content is not None
+                    (directory / path).parent.mkdir(parents=True, exist_ok=True)
+                    (directory / path).write_bytes(content.read())
+                    (directory / path).chmod(0o755 if member.mode & 0o100 else 0o644)
+    except (EOFError, zlib.error) as error:
+        raise tarfile.ReadError(str(error)) from error

@@ -1,0 +1,85 @@
+"""Exercises in Exercism's layout, such as those of Aider's polyglot benchmark (docs/polyglot.md).
+
+A directory is one exercise, which has a ``.meta/config.json``, or it has exercises below it. Each becomes a project
+whose reference is the exercise's example. `tracks` knows how each language is built and tested, and `polyglot` fetches
+Aider's set. Nothing is run while a directory is read.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from halo_forge.errors import pluralise
+from halo_forge.problems.base import Format, ProblemSet, build_set
+from halo_forge.problems.exercism.exercise import CONFIG, Exercise
+from halo_forge.problems.exercism.tracks import TRACKS
+from halo_forge.problems.files import Record, Source
+from halo_forge.problems.projects.keys import with_project
+from halo_forge.problems.selection import Selection
+from halo_forge.types import Language, LimitOverrides, Problem
+
+_MAX_DEPTH = 4  # LANGUAGE/exercises/practice/NAME
+# These ask to refactor code that works, or to write tests, so an answer that changes nothing would pass.
+_STUB_PASSES = frozenset(
+    {"go/counter", "java/tree-building", "javascript/ledger"}
+    | {f"{language}/{name}" for language in ("go", "java", "python") for name in ("ledger", "markdown")}
+)
+_LIMITS = {"bank-account": LimitOverrides(processes=2048)}  # its tests start 1,000 threads
+_RULES = (
+    "Hidden tests use the names that the files below declare, so keep them. "
+    "Use only the standard library, and the packages that these files use already."
+)
+
+
+def load(name: str, root: Path, source: Source, selection: Selection) -> ProblemSet | None:
+    """The exercises in a directory, with ids such as ``go/bowling``; ``None`` if there is none.
+
+    Raises:
+        ProblemFileError: none can be judged.
+    """
+    problems = [_problem(directory) for directory in _find(root)]
+    if not problems:
+        return None
+    left_out = [problem.id for problem in problems if problem.id in _STUB_PASSES]
+    note = f"{pluralise(len(left_out), 'exercise is', 'exercises are')} left out, because the untouched files pass"
+    note = f"{note}: {', '.join(left_out)}"
+    kept = [problem for problem in problems if problem.id not in left_out]
+    if not kept:
+        raise source.bad(f"{note}; choose another one")
+    records = (Record(number, {}, "exercise") for number in range(1, len(kept) + 1))
+    form = Format(frozenset(), bool, lambda record, _: kept[record.number - 1])
+    found = build_set(name, source.name, records, form, source, selection)
+    return replace(found, notes=(*found.notes, *[note][: len(left_out)]), left_out=found.left_out | set(left_out))
+
+
+def _find(directory: Path, depth: int = _MAX_DEPTH) -> Iterator[Path]:
+    if os.path.isfile(directory / CONFIG):
+        yield directory
+    elif depth:
+        for below in sorted(filter(os.path.isdir, directory.glob("[!.]*"))):
+            if (directory.name, below.name) != ("exercises", "concept"):  # those are lessons
+                yield from _find(below, depth - 1)
+
+
+def _problem(directory: Path) -> Problem:
+    name = directory.resolve().name
+    try:
+        exercise = Exercise.read(directory)
+        language = exercise.language
+        if language not in TRACKS:
+            raise ValueError(f"only exercises in {', '.join(TRACKS)} can be judged")
+        project = TRACKS[language](exercise)
+    except ValueError as error:
+        problem_id = "/".join(directory.resolve().parts[-_MAX_DEPTH:]).replace("/exercises/practice/", "/")
+        return Problem(problem_id, name, Language.PYTHON, fault=f"{directory}: {error}")
+    problem = Problem(
+        id=f"{language}/{name}",
+        prompt=f"{exercise.task}\n\n{_RULES}",
+        language=language,
+        category=language.value,
+        limits=_LIMITS.get(name, LimitOverrides()),
+    )
+    return with_project(problem, project, exercise.helpers)

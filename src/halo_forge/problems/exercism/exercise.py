@@ -1,0 +1,89 @@
+"""Reads the directory of one exercise: its task, its files, and the example that solves it."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
+
+from halo_forge.errors import quote
+from halo_forge.languages import NAMES, Language
+from halo_forge.problems.projects.tree import LEFT_OUT, read_tree
+from halo_forge.project import Tree
+
+CONFIG = ".meta/config.json"
+_TASK = (".docs/introduction.md", ".docs/instructions.md", ".docs/instructions.append.md")
+_NOT_READ = LEFT_OUT | {"target", "build", ".gradle", "gradle", "gradlew", "gradlew.bat"}  # of build tools
+_BUILD_FILES = ("Cargo.toml", "CMakeLists.txt")  # through which an answer could change the tests
+_IS_TEST = re.compile(r"_test\.\w+$|\.spec\.\w+$|^(src/)?tests?/")
+
+
+@dataclass(frozen=True, slots=True)
+class Exercise:
+    """An exercise. All paths are relative to its directory.
+
+    Attributes:
+        tree: the files that a student gets. Hidden folders such as ``.meta`` have solutions, and are no part of it.
+        stubs: the files that a student writes.
+        helpers: the other files that a student reads, apart from tests.
+        example: the files of the right answer, by the paths that they have when they are tested.
+        whole: all files, also the hidden ones.
+    """
+
+    task: str
+    tree: Tree
+    stubs: tuple[str, ...]
+    tests: tuple[str, ...]
+    helpers: tuple[str, ...]
+    example: Mapping[str, str]
+    whole: Tree
+
+    @classmethod
+    def read(cls, directory: Path) -> Exercise:
+        """Raises ValueError, with the reason, if it is not complete."""
+        whole = read_tree(directory, _NOT_READ)
+        try:
+            named = json.loads(whole.files[CONFIG])["files"]
+            stubs = tuple(path for path in named["solution"] if path not in _BUILD_FILES)
+            tests, examples = tuple(named["test"]), tuple(named.get("example") or named["exemplar"])
+            helpers = tuple(path for path in named.get("editor", ()) if not _IS_TEST.search(path))
+            missing = [path for path in (*stubs, *tests, *examples, _TASK[1]) if path not in whole.files]
+        except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+            stubs = ()
+        if not (stubs and tests and examples):
+            raise ValueError(f"{CONFIG} does not name the 'solution', 'test' and 'example' under 'files'")
+        if missing:
+            raise ValueError(f"the file {quote(missing[0])} is missing")
+        visible = {path: content for path, content in whole.files.items() if not path.startswith(".")}
+        return cls(
+            task="\n\n".join(_text(whole, path).strip() for path in _TASK if path in whole.files),
+            tree=Tree({path: content for path, content in visible.items() if path not in examples}),
+            stubs=stubs,
+            tests=tests,
+            helpers=helpers,
+            example={_place(path, stubs): _text(whole, path) for path in examples},
+            whole=whole,
+        )
+
+    @property
+    def language(self) -> Language | None:
+        return NAMES.get(PurePosixPath(self.tests[0]).suffix.removeprefix("."))
+
+    def text(self, path: str) -> str:
+        """The text of any file; empty if there is no such file."""
+        return _text(self.whole, path)
+
+
+def _text(tree: Tree, path: str) -> str:
+    return tree.files.get(path, b"").decode("utf-8-sig", "replace").replace("\r\n", "\n")
+
+
+def _place(example: str, stubs: tuple[str, ...]) -> str:
+    """``example.go`` and the like replace the stub with their ending. A file with a name of its own keeps that."""
+    file = PurePosixPath(example)
+    if file.stem in ("example", "exemplar", "proof.ci"):
+        return next((stub for stub in stubs if stub.endswith(file.suffix)), stubs[0])
+    same = (stub for stub in stubs if PurePosixPath(stub).name == file.name)
+    return next(same, str(PurePosixPath(stubs[0]).with_name(file.name)))
