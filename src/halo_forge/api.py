@@ -139,6 +139,7 @@ def compare(
     *results: Result | PathLike | Sequence[Result | PathLike],
     baseline: Result | PathLike | None = None,
     k: int | Sequence[int] = 1,
+    tries: int = 1,
     metrics: Sequence[str] = (),
     force: bool = False,
     require: Literal["no-worse", "better", "equivalent"] | None = None,
@@ -151,6 +152,7 @@ def compare(
     Args:
         results: results, their files or folders of them; the first is the baseline, unless `baseline` names another.
         k: report pass@k for these k. The verdict is on the first.
+        tries: compare the rates after so many tries instead.
         force: compare results that are not comparable; the comparison then says so.
         require: what the others have to be against the baseline, within `margin` points; see the comparison's `gate`.
 
@@ -166,7 +168,7 @@ def compare(
     with _errors_about_keywords():
         ks, further = ks_as_given(k), parse_metrics(metrics)
         return comparison.compare(
-            sources, baseline=baseline, ks=ks, metrics=further, force=force, require=require, margin=margin
+            sources, baseline=baseline, ks=ks, metrics=further, force=force, require=require, margin=margin, tries=tries
         )
 
 

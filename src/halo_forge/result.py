@@ -34,6 +34,7 @@ def _valid_ks(value: object) -> object:
 Count = Annotated[int, Field(strict=True, ge=0, le=_MAX)]
 Amount = Annotated[float, Field(strict=True, ge=0, le=_MAX, allow_inf_nan=False)]
 Rate = Annotated[float, Field(strict=True, ge=0, le=1, allow_inf_nan=False)]
+Difference = Annotated[float, Field(strict=True, ge=-1, le=1, allow_inf_nan=False)]
 Bounds = tuple[Rate, Rate]
 
 
@@ -141,6 +142,26 @@ class LaterTry(_Part):
     completion_tokens: Count | None = None
     cost: Amount | None = None
     """US dollars; null without prices"""
+
+
+class MeanTokens(_Part):
+    """Tokens of one problem up to its first pass, as a mean over problems; null if they were not counted."""
+
+    prompt: Amount | None = None
+    completion: Amount | None = None
+
+
+class FeedbackGain(_Part):
+    """n tries with feedback against n independent samples, paired by problem."""
+
+    pass_at_k: Rate
+    """for k = n"""
+    difference: Difference
+    """the rate after n tries minus pass@n"""
+    interval: tuple[Difference, Difference] | None = None
+    """95%; null for a single problem"""
+    tokens_with_feedback: MeanTokens = MeanTokens()
+    tokens_asking_again: MeanTokens = MeanTokens()
 
 
 class Timing(_Part):
@@ -257,6 +278,8 @@ class Result(_Part):
     """n -> mean over problems of the share of samples that pass within n tries"""
     later_tries: dict[int, LaterTry] = _if_any({})
     """by the number of the try, from 2. The keys that do not name tries are of the first one"""
+    feedback_gain: dict[int, FeedbackGain | None] = _if_any({})
+    """by the number of tries, from 2; null if a problem has fewer judged samples than that"""
     by_category: dict[str, CategoryCount] = {}
     timing: Timing = Timing()
     metrics: dict[str, Rate | None] = {}
@@ -332,6 +355,13 @@ class Result(_Part):
     def feedback(self) -> Feedback:
         """What the model was told before a later try."""
         return Feedback.FULL if self.setting("feedback") == Feedback.FULL else Feedback.ERRORS
+
+    @property
+    def all_tries(self) -> dict[int, LaterTry]:
+        """`later_tries`, after the first one in the same form."""
+        tokens = {"prompt_tokens": self.tokens.prompt, "completion_tokens": self.tokens.completion}
+        first = LaterTry.model_validate({"samples": self.samples.total, "passed": self.samples.passed, **tokens})
+        return {1: first, **self.later_tries}
 
     @property
     def all_missing(self) -> int:

@@ -16,6 +16,13 @@ import halo_forge as hf
 from e2e.conftest import CommandLine
 from e2e.test_run import schema
 from halo_forge.errors import UserError
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.prompting import chat_messages
+from halo_forge.problems.rows import read_row
+from halo_forge.raft.summary import all_tries
+from halo_forge.result import Result
+from halo_forge.store.tries import with_histories
+from halo_forge.tracking.record import metrics_of
 from serving import Act, Body, error, serving
 
 RIGHT, WRONG, BROKEN = (f"```python\ndef f(x):\n    return {body}\n```" for body in ("x + 1", "None", "("))
@@ -211,3 +218,82 @@ def test_a_base_model_and_samples_that_exist_get_no_tries(ready: CommandLine) ->
         assert "--tries is for models that chat" in ready(*RUN, "-m", server.url, "--tries", "2").complaint
     with pytest.raises(UserError, match="is for sampling from a model"):
         hf.score(ready.directory / "answers.jsonl", PROBLEMS, tries=2)
+
+
+def test_feedback_is_held_against_asking_again_with_the_tokens_of_each(ready: CommandLine) -> None:
+    ready.write("answers.jsonl", *ready.lines("answers.jsonl"), {**ready.lines("answers.jsonl")[0], "text": WRONG})
+    answer = ready(*SCRIPTED, "-n", "2", "--tries", "3", "-o", "x.json")
+    gains = read(ready, "x")["feedback_gain"]
+    # p0 now passes in one sample of two, and its other one is never repaired.
+    assert (gains["2"]["pass_at_k"], gains["2"]["difference"]) == (1 / 4, (-1 / 2 + 1 + 1 / 2 + 0) / 4)
+    assert gains["2"]["interval"][0] < 0 < gains["2"]["interval"][1]
+    assert gains["2"]["tokens_with_feedback"] == {"prompt": (150 + 300 + 300 + 200) / 4, "completion": 75 / 4}
+    assert gains["2"]["tokens_asking_again"] == {"prompt": (150 + 200 + 200 + 200) / 4, "completion": 75 / 4}
+    assert gains["3"] is None
+    assert "No telling whether feedback helps more than asking again: +25.0 pts" in answer.out
+    assert "needs 3 judged samples of each problem (--samples 3)" in " ".join(answer.out.split())
+    logged = metrics_of(Result.model_validate(ready.json("x.json")))
+    assert (logged["pass_after_2"], logged["later_tries/2/passed"], logged["feedback_gain/2/difference"]) == (
+        0.5,
+        3,
+        0.25,
+    )
+    assert {"pass_after_3_low", "feedback_gain/2/difference_high"} <= logged.keys()
+
+
+MANY = [{**PROBLEMS[0], "id": f"p{n}", "prompt": f"Write f, number {n}."} for n in range(8)]
+
+
+@pytest.fixture
+def two(halo: CommandLine) -> CommandLine:
+    """Two models that fail every first try. One of them then repairs its answer."""
+    halo.write("problems.jsonl", *MANY)
+    stubborn = [{"problem_id": problem["id"], "text": WRONG, "n_tokens": 10} for problem in MANY]
+    halo.write("stubborn.jsonl", *stubborn)
+    halo.write("docile.jsonl", *stubborn, *({**line, "try": 2, "text": RIGHT} for line in stubborn))
+    return halo
+
+
+def test_the_rate_after_tries_is_compared_and_gated(two: CommandLine) -> None:
+    for name in ("stubborn", "docile"):
+        run(two, name, "-n", "1", "--tries", "2", command=(*RUN, "-m", f"scripted:{name}.jsonl"))
+    compare = ("benchmark", "compare", "stubborn.json", "docile.json")
+    first = two(*compare, "--require", "better")
+    assert first.status == 4
+    assert "pass after 2 tries" in first.out
+    assert "compare with --tries 2" in first.out
+    after = two(*compare, "--require", "better", "--tries", "2", "-o", "c.json", "--html", "c.html")
+    assert after.status == 0
+    assert "docile is better than stubborn: +100.0 pts at pass after 2 tries" in after.out
+    compared = two.json("c.json")
+    assert (compared["tries"], compared["pairs"][0]["p_value"]) == (2, 2 / 2**8)
+    assert (compared["models"][1]["tokens"], compared["models"][1]["metrics"]["pass@1"]["value"]) == (160, 0)
+    assert "do not belong" not in (two.directory / "c.html").read_text()
+    assert "has 2 tries a sample; run its command again with --tries 3" in two(*compare, "--tries", "3").complaint
+    assert "leave --k and --metrics out" in two(*compare, "--tries", "2", "--k", "2").complaint
+    run(two, "docile", "-n", "1", "--tries", "2", "--feedback", "full", command=(*RUN, "-m", "scripted:docile.jsonl"))
+    assert "feedback: errors in stubborn.json, full in docile.json" in two(*compare, "--tries", "2").complaint
+    assert "the later tries had different feedback" in two(*compare).out
+
+
+def test_a_suite_and_a_decision_go_by_the_rate_after_tries(two: CommandLine) -> None:
+    models = ("scripted:stubborn.jsonl", "scripted:docile.jsonl")
+    suite = f'tries = 2\nsamples = 1\nmodels = {list(models)}\nbenchmarks = ["problems.jsonl"]\n'
+    (two.directory / "suite.toml").write_text(suite)
+    assert "docile is the best at pass after 2 tries" in two("benchmark", "suite", "suite.toml").out
+    decide = ("benchmark", "decide", "-m", models[0], "-m", models[1], "-p", "problems.jsonl", "--max-samples", "1")
+    assert "docile is better than stubborn: +100.0 pts at pass after 2 tries" in two(*decide, "--tries", "2").out
+
+
+def test_training_refuses_feedback_that_shows_the_tests(ready: CommandLine) -> None:
+    answer = ready("raft", "train", "-m", "smollm2-135m", "-p", "problems.jsonl", "--tries", "2", "--feedback", "full")
+    assert "training takes only errors" in answer.complaint
+
+
+def test_a_repair_is_trained_on_as_the_end_of_its_conversation(ready: CommandLine) -> None:
+    run(ready, "x", "-n", "2", "--tries", "3")
+    tries = with_histories(all_tries(ready.directory / "x.json", 3))
+    history, last = max(((history, one) for history, one in tries if one.verdict.passed), key=lambda one: len(one[0]))
+    messages = chat_messages(read_row(PROBLEMS[2]).in_try(history), SamplingSettings())
+    assert [message["content"] for message in messages[1::2]] == [BROKEN, WRONG]
+    assert (messages[-1]["content"], last.sample.text) == (last.sample.feedback, RIGHT)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from halo_forge.raft.enums import Dropped, Keep
 from halo_forge.raft.select import Candidate, Rules, normalised_program, select, select_randomly
-from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm
+from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Turn
 from rafting import WRONG, candidate
 
 PYTHON = Problem("p", "", Language.PYTHON)
@@ -170,3 +172,24 @@ def test_the_seed_decides_which_of_equals_stay_and_not_how_many() -> None:
 
 def test_no_candidate_at_all() -> None:
     assert select([], text, RULES).kept == select_randomly([], 3, 0).kept == ()
+
+
+def repair(problem: str, index: int, outcome: Outcome = Outcome.ACCEPTED) -> Candidate:
+    return replace(candidate(problem, index, outcome, text=f"y = {index}"), history=(Turn("x", "wrong"),))
+
+
+def test_repairs_fill_what_first_tries_leave_of_their_problems_cap() -> None:
+    first = [candidate("a", index, WRONG if index > 2 else Outcome.ACCEPTED) for index in range(8)]
+    selection = select([*first, *(repair("a", index) for index in range(3, 8))], text, RULES)
+    assert sorted(len(one.history) for one in selection.kept) == [0, 0, 0, 1]
+    assert selection.dropped[Dropped.OVER_CAP] == 4
+
+
+def test_a_problem_that_is_always_repaired_does_not_count_as_solved() -> None:
+    candidates = [candidate("a", 0, WRONG), repair("a", 0)]
+    assert select(candidates, text, Rules(solved_above=0.4)).kept == (candidates[1],)
+
+
+def test_a_later_try_is_kept_only_if_it_is_right() -> None:
+    candidates = [candidate("a", 0, Outcome.RUNTIME_ERROR), repair("a", 0, WRONG)]
+    assert select(candidates, text, Rules(Keep.BEST)).kept == (candidates[0],)

@@ -38,7 +38,9 @@ def compare_results(options: CompareOptions) -> int:
     page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
     if output is not None and page is not None and output.resolve() == page.resolve():
         raise UserError(f"--output and --html both name {quote_path(str(output))}; give them two files")
-    comparison = tabulate(results, baseline=options.baseline, ks=ks, metrics=metrics, force=options.force, rule=rule)
+    comparison = tabulate(
+        results, baseline=options.baseline, ks=ks, metrics=metrics, force=options.force, rule=rule, tries=options.tries
+    )
     if output is not None:
         write_file(output, _as_text(comparison, "json").encode())
     try:

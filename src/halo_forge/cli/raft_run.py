@@ -14,8 +14,6 @@ from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.training import check_export, export
 from halo_forge.cli.verbs.training import FullOptions, RaftOptions, RaftTrainOptions
 from halo_forge.errors import PhaseFailed, UserError
-from halo_forge.models.base import SamplingSettings
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import find_model
 from halo_forge.problems import load_problems
 from halo_forge.problems.base import problems_hash
@@ -38,6 +36,7 @@ from halo_forge.runs.publish import track
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles
 from halo_forge.tracking.record import raft_records
+from halo_forge.types import Feedback
 
 TRAINING_SETS = {"demo": "demo-train"}  # set that is only for testing -> set to train on
 
@@ -92,6 +91,9 @@ def _run(options: FullOptions, parts: Split) -> int:
         find_model(str(base), options.engine)  # checks that this engine can run the trained model
         plan = _plan(options, base, parts)
         refuse_trained_on(base, plan)
+        words = cache(partial(load_tokenizer, base, plan.settings.sampling_settings()))
+        if plan.settings.most_tries > 1:
+            words()  # refuses a model that does not chat
         progress = training.TrainingProgress()
         measuring = partial(training.measure_training, enabled=options.hardware_metrics)
         trainer = Trainer(plan.processes, cancel, progress, measuring)
@@ -101,13 +103,6 @@ def _run(options: FullOptions, parts: Split) -> int:
                 try_training(trainer, plan, place.root)
         resumed = place.claim(plan, fresh=options.fresh)
         note(f"{len(plan.train)} problems to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test")
-
-        @cache
-        def words() -> PromptTokenizer:
-            return load_tokenizer(
-                base, SamplingSettings(system_prompt=options.system_prompt, prompt_style=options.prompt_style)
-            )
-
         runner = Runner(plan, cancel, progress, trainer, display, rejudges_earlier=place.corrected.exists())
         cycles = Cycles(plan, place, runner, {p.id: p for p in parts.train}, words)
         try:
@@ -175,12 +170,18 @@ def phase_settings(options: RaftOptions) -> RunSettings:
         "html",
         "track",
         "fresh",
+        "feedback",
     }
     return RunSettings(**given(options, shared))
 
 
 def check_ranges(options: FullOptions) -> None:
     """Check the numbers that ``benchmark run`` does not check itself."""
+    if options.feedback not in (None, Feedback.ERRORS):
+        raise UserError(
+            f"--feedback {options.feedback}: training takes only errors, because a model that sees the hidden tests "
+            "learns to copy them; leave it out"
+        )
     for name in ("cycles", "samples", "train_samples", "per_problem"):
         if getattr(options, name) < 1:
             raise UserError(f"--{name.replace('_', '-')} {getattr(options, name)}: give 1 or more")

@@ -57,7 +57,9 @@ class TrainingProgress:
 
     def kept(self, selection: JSONObject) -> None:
         dropped = ", ".join(f"{count} {why}" for why, count in selection["dropped"].items() if count)
-        note(f"kept {selection['kept']} samples of {selection['problems']} problems; left out: {dropped or 'none'}")
+        later = f", {selection['repaired']} of them later tries" if "repaired" in selection else ""
+        kept = f"kept {selection['kept']} samples of {selection['problems']} problems{later}"
+        note(f"{kept}; left out: {dropped or 'none'}")
         for text in selection["shown"]:
             for line in text.strip().splitlines()[:_SHOWN_LINES]:
                 err().print(f"  │ {line}", style="dim", markup=False, soft_wrap=True)

@@ -9,7 +9,7 @@ from statistics import fmean
 
 from halo_forge.comparison.gate import Gate
 from halo_forge.comparison.resources import TradeOff, trade_offs
-from halo_forge.comparison.types import Comparison, Row, caveat_lines
+from halo_forge.comparison.types import Comparison, Row, caveat_lines, measure_name
 from halo_forge.result import Result
 from halo_forge.types import Estimate
 
@@ -43,6 +43,15 @@ class Leaderboard:
     def k(self) -> int:
         """The k on which the standings are based."""
         return self.ks[0]
+
+    @property
+    def tries(self) -> int:
+        """See `Comparison`."""
+        return next(iter(self.benchmarks.values())).tries
+
+    def measure(self, k: int | None = None) -> str:
+        """See `Comparison`."""
+        return measure_name(self.k if k is None else k, self.tries)
 
     def row(self, model: str, benchmark: str) -> Row | None:
         """A cell of the table; ``None`` if there is no such result."""

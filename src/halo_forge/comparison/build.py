@@ -10,12 +10,13 @@ from itertools import combinations
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.statistics import difference, holm
-from halo_forge.comparison.types import Category, Change, Comparison, Direction, Pair, Row
+from halo_forge.comparison.types import Category, Change, Comparison, Direction, Pair, Row, measure_name
 from halo_forge.errors import quote_path
 from halo_forge.metrics import mean_pass_at_k, mean_rate, pass_at_k, rerun_standard_error
 from halo_forge.optional_metrics import Metric
 from halo_forge.result import ProblemCount, Result
 from halo_forge.results.caveats import caveats_of
+from halo_forge.results.tries import AfterTries, counts_after, first_try
 from halo_forge.types import UNCATEGORIZED, Estimate
 
 _LEVEL = 0.05
@@ -40,14 +41,17 @@ def build_comparison(
         ValueError: a result with counts has fewer samples of a problem than the first k.
     """
     names = common_problems(results)
+    tries = min(result.most_tries for result in results)
+    rows = tuple(_row(result, names, ks, metrics) for result in results)
     return Comparison(
         ks=tuple(ks),
         baseline=baseline,
-        rows=tuple(_row(result, names, ks, metrics) for result in results),
+        rows=rows if tries == 1 else tuple(_with_other_try(row, names, tries) for row in rows),
         pairs=_pairs(results, baseline, names, ks[0]),
         categories=_categories(results, names, ks[0]),
         remarks=tuple(remarks(results)),
         forced=tuple(forced),
+        tries=tries if isinstance(results[0], AfterTries) else 1,
     )
 
 
@@ -122,6 +126,16 @@ def _row(result: Result, names: Sequence[str], ks: Sequence[int], metrics: Seque
         compile_rate=_compile_rate(result, chosen),
         caveats=caveats_of(result),
     )
+
+
+def _with_other_try(row: Row, names: Sequence[str], tries: int) -> Row:
+    """The row with the rate after `tries`, or with that of the first try if the other is its score."""
+    problems = first_try(row.result).problems or {}
+    if isinstance(row.result, AfterTries):
+        tries, row = 1, replace(row, samples=sum(problems[name].n for name in names))
+    counts = counts_after(problems, tries)
+    rate = mean_pass_at_k([counts[name] for name in names] if counts else [], 1)
+    return replace(row, metrics={measure_name(1, tries): rate, **row.metrics})
 
 
 def _pass_rate(result: Result) -> Estimate:

@@ -13,9 +13,11 @@ from typing import Any
 
 from halo_forge.errors import quote_path
 from halo_forge.result import Result
+from halo_forge.results.tries import AfterTries
 from halo_forge.sandbox.base import Tier, comparable_tier
 
 _MAX_TOKENS = ("sampling", "max_tokens")
+_FEEDBACK = ("feedback",)
 _TIER = ("sandbox", "tier")
 # Settings in a result file by path, with their names for the reader. All `limits` are checked too.
 DECISIVE = {
@@ -36,6 +38,8 @@ def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> li
     """Reasons against comparing the results, one text each; empty if they may be compared."""
     results = _printable(results)
     settings = {path: name for path, name in _decisive(results).items() if not any_token_limit or path != _MAX_TOKENS}
+    if any(isinstance(result, AfterTries) for result in results):
+        settings[_FEEDBACK] = "feedback"
     return [*_problems(results), *_settings(results, settings), *_packages(results)]
 
 
@@ -49,6 +53,7 @@ def remarks(results: Sequence[Result]) -> list[str]:
     results = _printable(results)
     return [
         *_protocols(results),
+        *_tries(results),
         *(line for result in results for line in _unchecked(result, _decisive(results))),
         *_settings(results, _free_settings(results)),
         *_sandboxes(results),
@@ -122,6 +127,17 @@ def _protocols(results: Sequence[Result]) -> Iterator[str]:
     names = {result.path: result.setting("protocol", "name") or "halo-forge's own" for result in results if result.run}
     if len(set(names.values())) > 1:
         yield _values_by_file("WARNING: measured with different protocols (prompt, program, limits)", names)
+
+
+def _tries(results: Sequence[Result]) -> Iterator[str]:
+    if len(results) < 2 or isinstance(results[0], AfterTries):
+        return
+    tries = {result.path: result.most_tries for result in results}
+    if len(set(tries.values())) > 1:
+        yield _values_by_file("tries", tries)
+    yield from _settings(results, {_FEEDBACK: "WARNING: the later tries had different feedback"})
+    if (fewest := min(tries.values())) > 1:
+        yield f"the verdict is on the first try; for one on the rate after {fewest}, compare with --tries {fewest}"
 
 
 def _sandboxes(results: Sequence[Result]) -> Iterator[str]:

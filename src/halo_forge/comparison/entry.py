@@ -18,6 +18,7 @@ from halo_forge.optional_metrics import Metric
 from halo_forge.problems.files import stem
 from halo_forge.result import Result
 from halo_forge.results.find import ResultSource, with_names
+from halo_forge.results.tries import AfterTries
 
 _SHOWN_OBSTACLES = 6
 
@@ -31,6 +32,7 @@ def compare(
     force: bool = False,
     require: str | None = None,
     margin: float | None = None,
+    tries: int = 1,
 ) -> Comparison | Leaderboard:
     """Compare two or more results. Results on several benchmarks give a table of models by benchmarks.
 
@@ -41,13 +43,14 @@ def compare(
         force: compare results that are not comparable; the comparison then says so.
         require: ``no-worse``, ``better`` or ``equivalent``; the outcome is the comparison's `gate`.
         margin: for `require`, in percentage points.
+        tries: compare the rates after so many tries, instead of pass@k.
 
     Raises:
         UserError: a file is no result, there are fewer than two, or they are not comparable.
     """
     rule = Rule.of(require, margin)
     results, notes = gather(sources)
-    comparison = tabulate(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule)
+    comparison = tabulate(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
     return replace(comparison, remarks=(*notes, *comparison.remarks))
 
 
@@ -59,11 +62,12 @@ def tabulate(
     metrics: Sequence[Metric] = (),
     force: bool = False,
     rule: Rule | None = None,
+    tries: int = 1,
 ) -> Comparison | Leaderboard:
     """`compare` for results that are loaded. One will do, for its report; `ks` defaults to those that all have."""
     results = with_names(results)
     if (cells := as_grid(results)) is None:
-        return side_by_side(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule)
+        return side_by_side(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
     if isinstance(baseline, Result):
         baseline = _name_of(baseline, results)
     if baseline is not None:
@@ -74,7 +78,7 @@ def tabulate(
             if typed in (model, result.name) or os.path.realpath(typed) == os.path.realpath(result.path)
         )
         baseline = next(named, typed)
-    return leaderboard(cells, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule)
+    return leaderboard(cells, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
 
 
 def leaderboard(
@@ -85,6 +89,7 @@ def leaderboard(
     metrics: Sequence[Metric] = (),
     force: bool = False,
     rule: Rule | None = None,
+    tries: int = 1,
 ) -> Leaderboard:
     """A table of results, which `cells` has by the names of model and benchmark. Cells may be missing.
 
@@ -98,6 +103,8 @@ def leaderboard(
         raise _no_such_baseline(base, models)
     if rule is not None and len(models) < 2:
         raise UserError(f"--require needs a model to hold against {base}; name its results too")
+    if tries != 1:
+        cells = dict(zip(cells, _after_tries(list(cells.values()), tries, ks, metrics), strict=True))
     ks = _common_ks(list(cells.values())) if ks is None else ks
     columns: dict[str, list[Result]] = {}
     for (model, benchmark), result in sorted(cells.items(), key=lambda cell: models.index(cell[0][0])):
@@ -149,11 +156,14 @@ def side_by_side(
     metrics: Sequence[Metric] = (),
     force: bool = False,
     rule: Rule | None = None,
+    tries: int = 1,
 ) -> Comparison:
     """`tabulate` for results on one benchmark."""
     if not results:
         raise ResultFileError("no result to show; name a result file, or a folder of them")
     results = with_names(results)
+    if tries != 1:
+        results = _after_tries(results, tries, ks, metrics)
     ks = _common_ks(results) if ks is None else ks
     if isinstance(baseline, Result):
         baseline = _name_of(baseline, results)
@@ -163,6 +173,16 @@ def side_by_side(
     _check_ks(results, ks)
     comparison = build_comparison(results, base, ks, metrics, against)
     return comparison if rule is None else with_gate(comparison, rule)
+
+
+def _after_tries(
+    results: Sequence[Result], tries: int, ks: Sequence[int] | None, metrics: Sequence[Metric]
+) -> list[Result]:
+    if type(tries) is not int or tries < 1:
+        raise UserError(f"--tries {tries!r} is out of range; give a whole number, 1 or more")
+    if metrics or tuple(ks or ()) != (1,):
+        raise UserError("--tries compares the share of samples that pass within them; leave --k and --metrics out")
+    return [AfterTries.of(result, tries) for result in results]
 
 
 def _refuse(against: Sequence[str], *, force: bool) -> None:

@@ -41,7 +41,8 @@ class Row:
         pass_rate: share of the problems whose first sample passed.
         pass_at_k: by k, with the interval for new problems of the same kind.
         rerun_se: by k, the standard error for new samples of the same problems.
-        metrics: the metrics requested besides pass@k, by name (``pass^4``).
+        metrics: the metrics requested besides pass@k, by name (``pass^4``). For results with several tries, also the
+            rate that is not the score: that after the tries, or that of the first one.
     """
 
     result: Result
@@ -137,6 +138,7 @@ class Comparison:
         remarks: notes for the reader, one line each.
         forced: reasons against comparing the results that the user overrode, one line each.
         gate: the outcome of ``--require``; ``None`` without it.
+        tries: if above 1, a sample has passed if any of so many tries has. pass@1 is then the rate after these tries.
     """
 
     ks: tuple[int, ...]
@@ -147,6 +149,11 @@ class Comparison:
     remarks: tuple[str, ...] = ()
     forced: tuple[str, ...] = ()
     gate: Gate | None = None
+    tries: int = 1
+
+    def measure(self, k: int | None = None) -> str:
+        """The name of pass@k for a reader; by default that of the score on which the verdict is based."""
+        return measure_name(self.k if k is None else k, self.tries)
 
     @property
     def k(self) -> int:
@@ -179,6 +186,11 @@ class Comparison:
     def against_baseline(self, name: str) -> Pair | None:
         """The pair of a row and the baseline; ``None`` for the baseline itself."""
         return next((pair for pair in self.pairs if (pair.a, pair.b) == (name, self.baseline)), None)
+
+
+def measure_name(k: int, tries: int) -> str:
+    """``pass@5``, or ``pass after 2 tries``."""
+    return f"pass@{k}" if tries == 1 else f"pass after {tries} tries"
 
 
 def caveat_lines(caveats: Iterable[tuple[str, Caveat]]) -> list[str]:

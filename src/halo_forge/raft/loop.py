@@ -21,10 +21,11 @@ from halo_forge.raft.examples import read_examples, to_example, write_examples
 from halo_forge.raft.phases import Runner
 from halo_forge.raft.plan import CyclePaths, Plan, RunPaths
 from halo_forge.raft.select import Candidate, Selection, normalised_program, select, select_randomly
-from halo_forge.raft.summary import drawn_figures, energy_wh, measured_training, summary, training_figures
+from halo_forge.raft.summary import all_tries, drawn_figures, energy_wh, measured_training, summary, training_figures
 from halo_forge.raft.training import ADAPTER, FINAL_MODEL, TrainSettings, read_figures
-from halo_forge.store import RunFiles, files, read_samples_file
+from halo_forge.store import files
 from halo_forge.store.lines import encode_document
+from halo_forge.store.tries import with_histories
 from halo_forge.types import JSONObject, Problem
 
 
@@ -58,7 +59,7 @@ class Cycles:
         if not here.selection.exists():
 
             def program(candidate: Candidate) -> str | None:
-                return normalised_program(self.problems[candidate.sample.problem_id], candidate.sample)
+                return normalised_program(self._problem(candidate), candidate.sample)
 
             self._keep(here, select(self.candidates(number), program, self.plan.rules))
         self._train(here, number, self.trained_from(number), self.plan.training)
@@ -99,19 +100,26 @@ class Cycles:
         """The samples that cycle `number` may keep: those of all cycles up to this one."""
         trained = self.trained_from(number)
         return [
-            Candidate(judged.sample, judged.verdict, cycle, self.parent(cycle) == trained)
+            Candidate(judged.sample, judged.verdict, cycle, self.parent(cycle) == trained, history)
             for cycle in range(1, number + 1)
-            for judged in read_samples_file(RunFiles.of(self.place.cycle(cycle).samples).samples)
+            for history, judged in with_histories(
+                all_tries(self.place.cycle(cycle).samples, self.plan.settings.most_tries)
+            )
         ]
+
+    def _problem(self, candidate: Candidate) -> Problem:
+        """The problem as a sample was asked it, which for a later try includes the conversation so far."""
+        return self.problems[candidate.sample.problem_id].in_try(candidate.history)
 
     def _keep(self, here: CyclePaths, selection: Selection) -> None:
         tokenizer = self.load_tokenizer()
         write_examples(
             here.examples,
-            (to_example(tokenizer, self.problems[c.sample.problem_id], c.sample, c.cycle) for c in selection.kept),
+            (to_example(tokenizer, self._problem(c), c.sample, c.cycle) for c in selection.kept),
         )
         record: JSONObject = {
             "kept": len(selection.kept),
+            **({"repaired": repaired} if (repaired := sum(bool(c.history) for c in selection.kept)) else {}),
             "problems": len(selection.per_problem),
             "dropped": {why.value: count for why, count in selection.dropped.items()},
             "per_problem": selection.per_problem,
@@ -193,4 +201,6 @@ def choose(cycles: Cycles) -> int:
 def _test(cycles: Cycles, model: Path, part: str, output: Path) -> None:
     plan = cycles.plan
     prompts = plan.prompts if part == "test" else plan.trained_on
-    cycles.runner.sample(model, prompts, cycles.place.ids(part), plan.tested, plan.seed_of(0), output)
+    cycles.runner.sample(
+        model, prompts, cycles.place.ids(part), plan.tested, plan.seed_of(0), output, one_try=part == "dev"
+    )

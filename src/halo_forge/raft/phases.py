@@ -139,11 +139,13 @@ class Runner:
 
     def sample(
         self, model: Path, prompts: str, ids: Path, how: Sampling, seed: int, output: Path, *, partly: bool = False,
+        one_try: bool = False,
     ) -> None:  # fmt: skip
         """Have `model` answer the problems listed in `ids`, and judge the answers. Does nothing if that is complete.
 
         Args:
             partly: accept samples that could not be judged, because they are not trained on.
+            one_try: leave out the plan's later tries.
 
         Raises:
             PhaseFailed: samples are missing or not judged; `listener` was told why.
@@ -156,7 +158,7 @@ class Runner:
         if is_complete(output, partly=partly):
             return
         spec = RunSpec(
-            **self.plan.settings.given(),
+            **self.plan.settings.given() | ({"tries": 1} if one_try else {}),
             model=model,
             model_name=self._name(model, begun),
             prompts=prompts,
@@ -172,7 +174,7 @@ class Runner:
             result = execute_in_child(spec, self.listener, self.cancel)
         except RunKilled as killed:
             raise PhaseFailed(f"{output} is not complete: {killed}") from killed
-        if result.missing or (result.unscored and not partly):
+        if result.all_missing or (result.all_unscored and not partly):
             raise PhaseFailed(f"{output} is not complete")
 
     def _name(self, model: Path, begun: JSONObject | None) -> str | None:
@@ -189,7 +191,8 @@ def is_complete(result: Path, *, partly: bool = False) -> bool:
     """Whether the result file exists, and every sample is generated and judged, or only generated if `partly`."""
     try:
         data = json.loads(result.read_bytes())
-        missing, unscored = data["missing"], data["unscored"]
+        tries = [data, *data.get("later_tries", {}).values()]
+        missing, unscored = (sum(one[key] for one in tries) for key in ("missing", "unscored"))
     except (OSError, ValueError, KeyError):
         return False
     return bool(missing == 0 and (partly or unscored == 0))

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Annotated
 
 from pydantic import BeforeValidator, TypeAdapter, ValidationError
@@ -30,6 +30,7 @@ class SampleFigures:
     Attributes:
         strict_pass_at_1: pass@1 that only counts answers that ended on their own.
         seconds: generation time; ``None`` if unknown.
+        pass_after_tries: with ``--tries``, the rate after all of them.
     """
 
     problems: int
@@ -39,6 +40,7 @@ class SampleFigures:
     strict_pass_at_1: Rate
     seconds: Number
     caveats: tuple[Caveat, ...] = ()
+    pass_after_tries: Mapping[int, Rate] = field(default_factory=dict)
 
     @property
     def pass_at_1(self) -> Estimate:
@@ -78,6 +80,7 @@ class Cycle:
         dropped: number of dropped samples, by reason.
         shown: two of the kept samples: problem, cycle in which it was generated, text.
         energy_wh: energy for sampling and training; ``None`` if not all of it was measured.
+        repaired: how many of the kept samples are later tries.
     """
 
     cycle: int
@@ -89,6 +92,7 @@ class Cycle:
     shown: tuple[tuple[str, int, str], ...]
     training: Training
     energy_wh: Number = None
+    repaired: int = 0
 
     @property
     def name(self) -> str:

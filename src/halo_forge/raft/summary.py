@@ -7,7 +7,10 @@ from __future__ import annotations
 
 import json
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import asdict
+from itertools import groupby
+from operator import itemgetter
 from pathlib import Path
 from statistics import median
 
@@ -22,8 +25,16 @@ from halo_forge.raft.training import TrainFigures, loss_start_and_end
 from halo_forge.result import HardwareFigures, ProblemCount, Result
 from halo_forge.results import load_results
 from halo_forge.results.caveats import caveats_of
-from halo_forge.store import PhaseSpans, RunFiles, read_samples_file
-from halo_forge.types import Estimate, FinishReason, JSONObject, Outcome
+from halo_forge.results.tries import counts_after
+from halo_forge.store import JudgedSample, PhaseSpans, RunFiles, phase_spans, read_samples_file
+from halo_forge.store.tries import read_tries
+from halo_forge.types import Estimate, Feedback, FinishReason, JSONObject, Outcome
+
+
+def all_tries(result: Path, tries: int) -> Iterator[tuple[int, JudgedSample]]:
+    """The judged tries of a phase, each with its number. Training knows only feedback that hides the tests."""
+    files = RunFiles.of(result)
+    return read_tries(files, Feedback.ERRORS, tries, read_samples_file(files.samples))
 
 
 def strict_counts(result: Path) -> dict[str, tuple[int, int]]:
@@ -60,7 +71,7 @@ def drawn_figures(result: Path) -> JSONObject:
         texts.add((judged.sample.problem_id, judged.sample.text))
     total = finish.total()
     counts = problem_counts(result)
-    return {
+    figures = {
         "problems": len(counts),
         "generated": total,
         "unique": len(texts) / total if total else None,
@@ -79,6 +90,21 @@ def drawn_figures(result: Path) -> JSONObject:
         "hardware": hardware,
         "model": data["run"]["model"],
         "caveats": [asdict(caveat) for caveat in caveats_of(Result.model_validate(data))],
+    }
+    return figures | _figures_of_tries(result, Result.model_validate(data)) if "later_tries" in data else figures
+
+
+def _figures_of_tries(path: Path, result: Result) -> JSONObject:
+    """The rate after all tries, and the figures that have to cover them too. Their hardware is not measured."""
+    tries = result.most_tries
+    rounds = groupby(all_tries(path, tries), itemgetter(0))
+    seconds = [phase_spans(judged.times for _, judged in one).generation_s for _, one in rounds]
+    tokens = [one.completion_tokens for one in result.all_tries.values()]
+    return {
+        "pass_after_tries": {str(tries): estimate_as_json(result.rates[f"pass_after_{tries}"])},
+        "tokens": None if None in tokens else sum(filter(None, tokens)),
+        "seconds": None if None in seconds else sum(filter(None, seconds)),
+        "hardware": None,
     }
 
 
@@ -201,9 +227,12 @@ def _differences(a: Path, b: Path, concepts: Concepts) -> JSONObject:
     most = min(count.n for count in (*ours.values(), *theirs.values()))
     passed = [{name: (c.n, c.c) for name, c in counts.items()} for counts in (ours, theirs)]
     compiled = [{name: (c.n, c.compiled or 0) for name, c in counts.items()} for counts in (ours, theirs)]
+    tries = load_results([a]).results[0].most_tries
+    after = [found for counts in (ours, theirs) if tries > 1 and (found := counts_after(counts, tries))]
     return {
         "pass_at_1": _difference(groups, 1, *passed),
         f"pass_at_{most}": _difference(groups, most, *passed),
+        **({f"pass_after_{tries}_tries": _difference(groups, 1, *after)} if len(after) == 2 else {}),
         "strict_pass_at_1": _difference(groups, 1, strict_counts(a), strict_counts(b)),
         "compile_rate": _difference(groups, 1, *compiled),
     }

@@ -10,6 +10,7 @@ from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.result import Result
 from halo_forge.results.beside import Evidence, joined_id
+from halo_forge.results.tries import first_try
 from halo_forge.types import Estimate, Outcome
 
 _MOST_POINTS = 24  # per curve
@@ -42,7 +43,7 @@ def curves(comparison: Comparison) -> list[Curve]:
     common = [name for name in counted[0] if all(name in problems for problems in counted)] if counted else []
     found = []
     for row in comparison.rows:
-        problems = row.result.problems
+        problems = first_try(row.result).problems
         if problems is None:
             total = 0 if row.total is None else row.total
             stated = {k: v for k, v in sorted(row.result.pass_at_k.items()) if v is not None}

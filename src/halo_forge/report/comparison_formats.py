@@ -25,6 +25,7 @@ def to_json(comparison: Comparison) -> JSONObject:
         "kind": COMPARISON,
         "headline": headline(comparison),
         "k": comparison.k,
+        "tries": comparison.tries,
         "baseline": comparison.baseline,
         "gate": _gate(comparison),
         "models": [_row(row) | dict(amounts(trade_offs, row.result.name)) for row in comparison.rows],
@@ -151,7 +152,7 @@ def _numbers(comparison: Comparison, row: Row) -> Iterator[tuple[str, object]]:
     yield from (("name", result.name), ("file", result.path), ("model", result.model))
     yield from (("total", row.total), ("solved", row.solved), ("samples", row.samples))
     for k, estimate in row.pass_at_k.items():
-        yield from estimate_columns(f"pass@{k}", estimate)
+        yield from estimate_columns(comparison.measure(k), estimate)
     for name, estimate in row.metrics.items():
         yield from estimate_columns(name, estimate)
     for key in ("difference", "low", "high", "p_value", "p_holm", "distinguishable"):

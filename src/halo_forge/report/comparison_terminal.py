@@ -121,7 +121,7 @@ def _categories(comparison: Comparison) -> Table:
     if len(names) > _MOST_IN_CATEGORIES:  # the baseline and the best of the others, because more would not fit
         pair = _foremost(comparison)
         shown = [best_first(comparison)[0].result.name] if pair is None else [pair.b, pair.a]
-    table = plain_table("category", "problems", *(f"{name}, pass@{comparison.k}" for name in shown))
+    table = plain_table("category", "problems", *(f"{name}, {comparison.measure()}" for name in shown))
     if len(shown) == 2:
         table.add_column("difference (not tested)")
     for column in table.columns[1:]:

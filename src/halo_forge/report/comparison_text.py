@@ -13,6 +13,7 @@ from math import floor, log10
 from halo_forge.comparison.types import Change, Comparison, Pair, Row
 from halo_forge.errors import pluralise
 from halo_forge.report.terminal import format_interval, format_percent, format_seconds
+from halo_forge.results.tries import first_try
 from halo_forge.types import Estimate
 
 DISTINGUISHABLE, NOT_DISTINGUISHABLE = "Distinguishable.", "Not distinguishable."
@@ -55,11 +56,11 @@ def headline(comparison: Comparison) -> str:
     if len(others) == 1:
         return _of_two(comparison, best, others[0])
     if _value(best, comparison.k) == _value(others[-1], comparison.k):
-        return f"No telling which is best: they all scored the same at pass@{comparison.k}."
+        return f"No telling which is best: they all scored the same at {comparison.measure()}."
     apart = {row.result.name: _pair_of(comparison, best, row).distinguishable for row in others}
     sure = [name for name, clear in apart.items() if clear]
     unsure = [name for name, clear in apart.items() if not clear]
-    text = f"Best at pass@{comparison.k}: {best.result.name} ({format_percent(best.pass_at_k[comparison.k])})."
+    text = f"Best at {comparison.measure()}: {best.result.name} ({format_percent(best.pass_at_k[comparison.k])})."
     if not unsure:
         return f"{text} Distinguishable from all the others."
     if not sure:
@@ -125,14 +126,13 @@ def _of_two(comparison: Comparison, best: Row, other: Row) -> str:
     pair = _pair_of(comparison, best, other)
     gap = abs(0.0 if pair.difference is None else pair.difference)
     if pair.distinguishable:
-        return (
-            f"{best.result.name} is better than {other.result.name}: {format_points(gap)} pts at pass@{comparison.k}."
-        )
+        by = f"{format_points(gap)} pts at {comparison.measure()}"
+        return f"{best.result.name} is better than {other.result.name}: {by}."
     if gap == 0:
-        return f"No telling which is better: they scored the same at pass@{comparison.k}."
+        return f"No telling which is better: they scored the same at {comparison.measure()}."
     return (
         f"No telling which is better: {best.result.name} came out {format_points(gap)} pts above {other.result.name} "
-        f"at pass@{comparison.k}, and chance alone can do that."
+        f"at {comparison.measure()}, and chance alone can do that."
     )
 
 
@@ -202,7 +202,7 @@ def comparison_table(comparison: Comparison) -> Table:
                 bounds = f"{format_points(pair.low)} to {format_points(pair.high)}"
             difference = Cell(f"{format_points(pair.difference)} pts", bounds, tone_of(pair))
         p = "" if pair is None else UNKNOWN if pair.p_holm is None else format_p(pair.p_holm)
-        first, *further = ({f"pass@{k}": pass_at_k_cell(row, k)} for k in comparison.ks)
+        first, *further = ({comparison.measure(k): pass_at_k_cell(row, k)} for k in comparison.ks)
         cells = {"model": Cell(row.result.name), **first}
         if has_totals_only:
             cells["first sample passes"] = rate_cell(row.pass_rate)
@@ -241,7 +241,7 @@ def _tokens(row: Row) -> Cell:
     tokens = row.result.tokens.completion
     if tokens is None:
         return Cell(UNKNOWN)
-    samples = sum(problem.n for problem in row.result.problems.values()) if row.result.problems else 0
+    samples = sum(problem.n for problem in (first_try(row.result).problems or {}).values())
     units = ((1_000_000, "M"), (1_000, "k"))
     short = next((f"{tokens / unit:.3g}{name}" for unit, name in units if tokens >= 10 * unit), str(tokens))
     return Cell(short, f"{tokens / samples:.0f} a sample" if samples else "")

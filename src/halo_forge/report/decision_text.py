@@ -24,7 +24,8 @@ _COLUMNS = ("look", "problems", "samples each", "difference", "interval", "level
 def headline(decision: Decision) -> str:
     """What is shown, with the difference and its interval."""
     last = decision.looks[-1]
-    return f"{_claim(decision)}: {format_points(last.difference)} pts at pass@1, {_interval(last)}."
+    measure = decision.comparison.measure()
+    return f"{_claim(decision)}: {format_points(last.difference)} pts at {measure}, {_interval(last)}."
 
 
 def _claim(decision: Decision) -> str:
@@ -50,7 +51,7 @@ def _sentences(decision: Decision) -> list[str]:
     made, last = decision.looks[-1].look, decision.planned[-1]
     scores = ", ".join(f"{row.result.name} {format_percent(row.pass_at_k[1])}" for row in decision.comparison.rows)
     lines = [
-        f"pass@1 on {pluralise(made.problems, 'problem')}: {scores}.",
+        f"{decision.comparison.measure()} on {pluralise(made.problems, 'problem')}: {scores}.",
         f"Stopped at look {len(decision.looks)} of {len(decision.planned)}, after {made.problems * made.samples} of "
         f"{last.problems * last.samples} samples a model. The intervals of all looks hold together in 95% of runs.",
     ]

@@ -33,7 +33,7 @@ def _sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: Cand
     if pair is None or candidate.difference is None or candidate.low is None or candidate.high is None:
         return f"{start}: {candidate.why_not}."
     text = (
-        f"{start}: {format_points(candidate.difference)} pts at pass@{comparison.k}, with 95% confidence between "
+        f"{start}: {format_points(candidate.difference)} pts at {comparison.measure()}, with 95% confidence between "
         f"{_bound(candidate.low, rule)} and {_bound(candidate.high, rule)}."
     )
     if candidate.outcome is not GateOutcome.UNDECIDED:

@@ -23,6 +23,7 @@ def to_json(board: Leaderboard) -> JSONObject:
         "kind": COMPARISON,
         "headline": board.headline,
         "k": board.k,
+        "tries": board.tries,
         "baseline": board.baseline,
         "gate": gate
         and {"require": gate.rule.require, "margin_points": gate.rule.margin_points, "outcome": gate.outcome},
@@ -59,7 +60,9 @@ def _numbers(board: Leaderboard, model: str) -> Iterator[tuple[str, object]]:
     for benchmark, comparison in board.benchmarks.items():
         row = board.row(model, benchmark)
         for k in board.ks:
-            yield from estimate_columns(f"{benchmark} pass@{k}", _NO_RESULT if row is None else row.pass_at_k[k])
+            yield from estimate_columns(
+                f"{benchmark} {board.measure(k)}", _NO_RESULT if row is None else row.pass_at_k[k]
+            )
         for name in comparison.rows[0].metrics:
             yield from estimate_columns(f"{benchmark} {name}", _NO_RESULT if row is None else row.metrics[name])
         yield f"{benchmark} standing", board.standings(benchmark).get(model)

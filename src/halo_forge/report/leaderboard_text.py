@@ -22,12 +22,12 @@ def headline(board: Leaderboard) -> str:
     leading = [model for model in board.models if all(found.get(model) in MARKS for found in standings.values())]
     where = "every benchmark" if len(standings) == len(board.benchmarks) else ", ".join(standings)
     if not leading:
-        return f"{size}. No model keeps up with the best at pass@{board.k} on {where}."
+        return f"{size}. No model keeps up with the best at {board.measure()} on {where}."
     if len(leading) == 1 and all(found[leading[0]] is Standing.BEST for found in standings.values()):
         tied = [name for name, found in standings.items() if sum(one in MARKS for one in found.values()) > 1]
         but = f", but not distinguishable from all others on {', '.join(tied)}" if tied else ""
-        return f"{size}. {leading[0]} is the best at pass@{board.k} on {where}{but}."
-    return f"{size}. The best at pass@{board.k}, or not distinguishable from it, on {where}: {', '.join(leading)}."
+        return f"{size}. {leading[0]} is the best at {board.measure()} on {where}{but}."
+    return f"{size}. The best at {board.measure()}, or not distinguishable from it, on {where}: {', '.join(leading)}."
 
 
 def legend(board: Leaderboard) -> list[str]:
@@ -40,7 +40,7 @@ def legend(board: Leaderboard) -> list[str]:
 
 def score_tables(board: Leaderboard) -> list[Table]:
     """Models by benchmarks: the table with the standings, then one for each further k and metric."""
-    first = _table(board, f"pass@{board.k}", partial(pass_at_k_cell, k=board.k))
+    first = _table(board, board.measure(), partial(pass_at_k_cell, k=board.k))
     for benchmark in board.benchmarks:
         standings, title = board.standings(benchmark), _title(board, benchmark)
         for model, cells in zip(board.models, first, strict=True):
@@ -49,7 +49,7 @@ def score_tables(board: Leaderboard) -> list[Table]:
     if len(board.benchmarks) > 1:
         for model, cells in zip(board.models, first, strict=True):
             cells["mean"] = Cell(UNKNOWN if (mean := board.mean(model)) is None else f"{100 * mean:.1f}%")
-    metrics = next(iter(board.benchmarks.values())).rows[0].metrics
+    metrics = dict.fromkeys(name for comparison in board.benchmarks.values() for name in comparison.rows[0].metrics)
     return [
         first,
         *(_table(board, f"pass@{k}", partial(pass_at_k_cell, k=k)) for k in board.ks[1:]),
@@ -76,4 +76,4 @@ def _title(board: Leaderboard, benchmark: str) -> str:
 
 
 def _metric_cell(row: Row, name: str) -> Cell:
-    return rate_cell(row.metrics[name])
+    return rate_cell(row.metrics[name]) if name in row.metrics else Cell(UNKNOWN)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 from rich.text import Text
@@ -146,7 +147,10 @@ def _cycle_cells(run: RaftRun, row: Cycle) -> dict[str, Cell]:
         "generated": Cell(NONE if drawn is None else str(drawn.generated)),
         "pass rate": Cell(NONE if drawn is None else format_percent(drawn.pass_at_1)),
         "compile rate": Cell(NONE if drawn is None else format_percent(drawn.compile_rate)),
-        "kept": Cell(str(row.kept), pluralise(row.problems, "problem")),
+        "kept": Cell(
+            str(row.kept),
+            pluralise(row.problems, "problem") + (f", {row.repaired} later tries" if row.repaired else ""),
+        ),
         "loss": Cell(f"{training.loss_start:.3f} → {training.loss_end:.3f}"),
         "gradient norm": Cell(f"{training.grad_norm_median:.3g}", f"max {training.grad_norm_max:.3g}"),
         "steps": Cell(str(training.steps)),
@@ -166,12 +170,21 @@ def measure_table(run: RaftRun) -> Table:
         "compile rate": lambda test: test.compile_rate,
         "pass@1": lambda test: test.pass_at_1,
         f"pass@{k}": lambda test: test.pass_at_k[k],
+        **{
+            f"pass after {tries} tries": partial(_after_tries, tries)
+            for test in run.tests.values()
+            for tries in test.pass_after_tries
+        },
         "strict pass@1": lambda test: test.strict_pass_at_1,
     }
     return [
         {"test problems": Cell(name), **{model: rate_cell(measure(test)) for model, test in run.tests.items()}}
         for name, measure in (measures.items() if run.tests else ())
     ]
+
+
+def _after_tries(tries: int, test: SampleFigures) -> Estimate:
+    return test.pass_after_tries[tries]
 
 
 def largest_k(run: RaftRun) -> int:

@@ -16,7 +16,7 @@ UNBEATEN = "* no other model beats this one in both the score and this column"
 def score_title(compared: Comparison | Leaderboard) -> str:
     """The name of the score that resources are held against."""
     is_mean = isinstance(compared, Leaderboard) and len(compared.benchmarks) > 1
-    return f"{'mean ' if is_mean else ''}pass@{compared.k}"
+    return f"{'mean ' if is_mean else ''}{compared.measure()}"
 
 
 def format_amount(resource: Resource, amount: float) -> str:

@@ -11,7 +11,8 @@ from rich.text import Text
 
 from halo_forge.errors import pluralise
 from halo_forge.optional_metrics import Metric
-from halo_forge.result import Cost, Hardware, LaterTry, Result
+from halo_forge.report.tries_text import gain_lines
+from halo_forge.result import Cost, Hardware, Result
 from halo_forge.results.caveats import caveats_of
 from halo_forge.thinking import advised_budget
 from halo_forge.types import Estimate, Outcome
@@ -130,19 +131,14 @@ def _tries(result: Result) -> Iterator[RenderableType]:
     table = plain_table("try", "samples", "passed", "pass after it", "95% interval", "tokens in", "tokens out")
     for column in table.columns[1:]:
         column.justify = "right"
-    first = LaterTry(
-        samples=result.samples.total,
-        passed=result.samples.passed,
-        prompt_tokens=result.tokens.prompt,
-        completion_tokens=result.tokens.completion,
-    )
-    for number, one in {1: first, **result.later_tries}.items():
+    for number, one in result.all_tries.items():
         rate = result.rates[f"pass_after_{number}"]
         counts = map(str, (number, one.samples, one.passed))
         tokens = ("n/a" if count is None else str(count) for count in (one.prompt_tokens, one.completion_tokens))
         table.add_row(*counts, Text(format_percent(rate), "bold"), format_interval(rate), *tokens)
     yield table
-    yield Text(f"feedback: {result.feedback}; all numbers outside this table are of the first try", "dim")
+    yield from map(Text, gain_lines(result))
+    yield Text(f"--feedback {result.feedback}; all other numbers are of the first try", "dim")
 
 
 def _caveats(result: Result) -> Iterator[Text]:

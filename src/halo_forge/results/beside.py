@@ -8,7 +8,7 @@ The classes are plain frozen data, as in `halo_forge.types`.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -16,16 +16,19 @@ from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, 
 from halo_forge.problems.files import Source, open_file, read_records
 from halo_forge.problems.jsonl import StoredProblem, parse_stored, truncate
 from halo_forge.result import Result
+from halo_forge.results.tries import first_try
 from halo_forge.store import RunFiles, Scope, read_samples_file
-from halo_forge.types import Outcome, Sample, Verdict
+from halo_forge.store.tries import read_tries
+from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """A sample and its verdict."""
+    """A sample and its verdict, and its `later` tries in their order."""
 
     sample: Sample
     verdict: Verdict
+    later: tuple[Answer, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +52,7 @@ _LONGEST_TEXT = 64_000  # characters of an answer; nobody reads more
 
 def evidence_of(result: Result) -> Evidence:
     """The samples and problems that are stored beside `result`."""
+    result = first_try(result)
     try:
         files = RunFiles.of(Path(result.path.removesuffix(_SAMPLES)))
     except HaloForgeError:
@@ -60,7 +64,7 @@ def evidence_of(result: Result) -> Evidence:
     problems = {*tasks, *({} if result.problems is None else result.problems)}
     # The run may have more samples than the result counts, if an earlier command asked for more.
     scope = Scope(problems, samples if type(samples) is int else None) if problems else None
-    answers = tuple(_answers(files.samples, scope, gaps))
+    answers = tuple(_answers(files, result, scope, gaps))
     if answers and not gaps:
         gaps += _mismatch(result, answers)
     return Evidence(answers, tasks, (*gaps, *missing)) if answers else Evidence(gaps=tuple(gaps))
@@ -76,7 +80,7 @@ def joined_evidence(results: Mapping[str, Result]) -> Evidence:
     parts = {benchmark: evidence_of(result) for benchmark, result in results.items()}
     return Evidence(
         tuple(
-            Answer(replace(one.sample, problem_id=joined_id(name, one.sample.problem_id)), one.verdict)
+            replace(one, sample=replace(one.sample, problem_id=joined_id(name, one.sample.problem_id)))
             for name, part in parts.items()
             for one in part.answers
         ),
@@ -95,16 +99,26 @@ def _mismatch(result: Result, answers: tuple[Answer, ...]) -> Iterator[str]:
         yield f"The samples do not belong to this result: the counts of {other} of {len(counts)} problems differ."
 
 
-def _answers(path: Path, scope: Scope | None, gaps: list[str]) -> Iterator[Answer]:
-    if not path.exists():
-        gaps.append(f"No samples: there is no {quote_path(path.name)} beside the result.")
-        return
+def _answers(files: RunFiles, result: Result, scope: Scope | None, gaps: list[str]) -> Iterable[Answer]:
+    if not files.samples.exists():
+        gaps.append(f"No samples: there is no {quote_path(files.samples.name)} beside the result.")
+        return ()
+    answers: dict[SampleKey, Answer] = {}
     try:
-        everything = read_samples_file(path)
-        for judged in everything if scope is None else scope.of(everything):
-            yield Answer(replace(judged.sample, text=truncate(judged.sample.text, _LONGEST_TEXT)), judged.verdict)
+        first = read_samples_file(files.samples)
+        for number, judged in read_tries(
+            files, result.feedback, result.most_tries, first if scope is None else scope.of(first)
+        ):
+            sample = judged.sample
+            answer = Answer(replace(sample, text=truncate(sample.text, _LONGEST_TEXT)), judged.verdict)
+            if number > 1:
+                answer = replace(answers[sample.key], later=(*answers[sample.key].later, answer))
+            answers[sample.key] = answer
     except SampleFileError as error:
         gaps.append(f"Not all samples: {error}.")
+    if any(later.samples for later in result.later_tries.values()) and not files.tries.exists():
+        gaps.append(f"No later tries: there is no {quote_path(files.tries.name)} beside the result.")
+    return answers.values()
 
 
 def _tasks(path: Path, gaps: list[str]) -> Iterator[StoredProblem]:

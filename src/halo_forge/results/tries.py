@@ -8,13 +8,15 @@ of its problem, or else those of all problems.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from fractions import Fraction
+from typing import Any
 
+from halo_forge.errors import ResultFileError, pluralise, quote_path
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems.base import ProblemSet
-from halo_forge.result import LaterTry, ProblemCount, Result, TryCount
+from halo_forge.result import LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
 from halo_forge.results.caveats import caveats_of_tries
 from halo_forge.results.summary import Totals, cost_of
 from halo_forge.results.symptoms import Symptoms
@@ -42,6 +44,59 @@ def counts_after(problems: Mapping[str, ProblemCount], tries: int) -> dict[str, 
                 return None
     passing = {name: (count.n - failing[name]).limit_denominator(_MAX_DENOMINATOR) for name, count in problems.items()}
     return {name: (problems[name].n * c.denominator, c.numerator) for name, c in passing.items()}
+
+
+class AfterTries(Result):
+    """A result in which a sample has passed if any of its `most_tries` has, for comparisons. It is never written.
+
+    What was measured for the first tries alone is left out, apart from outcomes and the compile rate.
+    """
+
+    first_try: Result
+
+    @classmethod
+    def of(cls, result: Result, tries: int) -> AfterTries:
+        """The result after so many tries.
+
+        Raises:
+            ResultFileError: it has fewer, or no verdict in one of them.
+        """
+        path = quote_path(result.path)
+        if result.most_tries < tries or result.problems is None:
+            has = pluralise(result.most_tries, "try", "tries")
+            raise ResultFileError(f"{path} has {has} a sample; run its command again with --tries {tries}")
+        if (counts := counts_after(result.problems, tries)) is None:
+            raise ResultFileError(f"{path} has a later try without any verdict; run its command again")
+        used = [one for number, one in result.all_tries.items() if number <= tries]
+        solved, cost = sum(c > 0 for _, c in counts.values()), result.cost
+        if cost is not None:
+            cost = cost.model_copy(update={"total": _sum([cost.total, *(one.cost for one in used[1:])])})
+        changed = {
+            "problems": {
+                name: result.problems[name].model_copy(update={"n": n, "c": c, "compiled": None})
+                for name, (n, c) in counts.items()
+            },
+            "passed": None,
+            "solved": solved,
+            "tokens": TokenCount(
+                prompt=_sum([one.prompt_tokens for one in used]),
+                completion=_sum([one.completion_tokens for one in used]),
+            ),
+            "cost": cost,
+            "timing": Timing(),
+            "hardware": None,
+            "run": result.run | {"tries": tries},
+        }
+        return cls.model_construct(result.model_fields_set, **dict(result) | changed, first_try=result)
+
+
+def first_try(result: Result) -> Result:
+    """The result as its file has it, also if it is an `AfterTries`."""
+    return result.first_try if isinstance(result, AfterTries) else result
+
+
+def _sum(values: Sequence[Any]) -> Any:
+    return None if None in values else sum(values)
 
 
 def tries_of(result: Result, files: RunFiles) -> Iterator[tuple[int, JudgedSample]]:

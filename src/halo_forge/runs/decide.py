@@ -25,6 +25,7 @@ from halo_forge.report.comparison_text import format_points
 from halo_forge.report.decision_text import to_json
 from halo_forge.result import Result
 from halo_forge.results import load_results
+from halo_forge.results.tries import AfterTries
 from halo_forge.runs.contenders import Sampled, Stored
 from halo_forge.runs.decide_settings import DecideSettings
 from halo_forge.runs.events import Listener, Note
@@ -65,7 +66,7 @@ def decide(
             results.append(_with_record(result, role, question, planned, number))
             _check_complete(result, look)
         names = _comparable_problems(results)
-        baseline, candidate = (_counts(result, names) for result in results)
+        baseline, candidate = (_counts(result, names, settings.most_tries) for result in results)
         made.append(examine(baseline, candidate, look, planned[-1], question))
         if question.is_over(made[-1]):
             break
@@ -75,7 +76,7 @@ def decide(
         gaps = [c / n - base_c / base_n for (base_n, base_c), (n, c) in zip(baseline, candidate, strict=True)]
         needed = margin.problems_to_settle(gaps, question.is_settled, planned[-1].alpha)
         more = None if needed is None else needed - len(gaps)
-    comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule)
+    comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.most_tries)
     decision = Decision(question, planned, tuple(made), comparison, more)
     write_file(folder / DECISION_FILE, encode_document(to_json(decision)))
     return decision
@@ -175,6 +176,8 @@ def _check_stored(result: Result, other: RunSpec, output: Path) -> None:
     path = quote_path(result.path)
     if result.path and output.resolve() == Path(result.path).resolve():
         raise UserError(f"--output {quote_path(str(output.parent))} would replace {path}; name another folder")
+    if other.most_tries > 1:
+        raise UserError(f"--tries needs two models, and {path} is a result; give its model, or use benchmark compare")
     tokens = result.setting("sampling", "max_tokens")
     if tokens not in (None, other.sampling_settings().max_tokens) and not callable(other.model):
         raise UserError(f"{path} was measured with another token limit; give --max-tokens {tokens}")
@@ -208,10 +211,10 @@ def _with_record(result: Result, role: str, question: Question, planned: Sequenc
 def _check_complete(result: Result, look: Look) -> None:
     """Samples that an engine did not get to are no random ones: the longest answers come last."""
     wanted = look.problems * look.samples
-    if result.missing or result.unscored > (1 - _LEAST_JUDGED) * wanted:
+    if result.all_missing or result.all_unscored > (1 - _LEAST_JUDGED) * wanted:
         raise EngineError(
-            f"no decision: {result.missing + result.unscored} of {wanted} samples of {result.name} have no verdict; "
-            "run the same command to go on"
+            f"no decision: {result.all_missing + result.all_unscored} of {wanted} samples of {result.name} have no "
+            "verdict; run the same command to go on"
         )
 
 
@@ -224,6 +227,6 @@ def _comparable_problems(results: Sequence[Result]) -> list[str]:
     return names
 
 
-def _counts(result: Result, names: Sequence[str]) -> list[tuple[int, int]]:
-    problems = result.problems or {}
+def _counts(result: Result, names: Sequence[str], tries: int) -> list[tuple[int, int]]:
+    problems = (result if tries == 1 else AfterTries.of(result, tries)).problems or {}
     return [(problems[name].n, problems[name].c) for name in names]

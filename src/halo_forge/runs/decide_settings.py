@@ -12,7 +12,7 @@ from halo_forge.runs.fields import between, option, parsed_by, several
 from halo_forge.runs.spec import RunSettings
 
 # Settings of a run that the looks set themselves, or that are for a single result.
-NOT_FOR_DECIDE = ("samples", "k", "metrics", "shard", "html", "track", "results_jsonl", "tries", "feedback")
+NOT_FOR_DECIDE = ("samples", "k", "metrics", "shard", "html", "track", "results_jsonl")
 
 
 class DecideSettings(RunSettings):

@@ -126,11 +126,16 @@ def _failing_alone(function: ModelFunction) -> ModelFunction:
 
 
 def _table(results: Mapping[tuple[str, str], Result], specs: list[RunSpec]) -> Leaderboard:
-    """The table, with the k and the metrics that the user asked of all cells, or else with pass@1."""
+    """The table, with the k and the metrics that the user asked of all cells, or else with pass@1.
+
+    Without such wishes, runs that all have several tries are ranked after these.
+    """
     ks = [k for k in specs[0].k or () if all(result.pass_at_k.get(k) is not None for result in results.values())]
     metrics = parse_metrics([name for name in specs[0].metrics if all(name in spec.metrics for spec in specs)])
     # The cells were made to be comparable. If they are not, because a problem went unjudged, the table says so.
-    return leaderboard(results, ks=ks or (1,), metrics=metrics, force=True)
+    known = [{n for n, rate in result.pass_after_tries.items() if rate is not None} for result in results.values()]
+    tries = 1 if ks or metrics else max(set.intersection(*known), default=1)
+    return leaderboard(results, ks=ks or (1,), metrics=metrics, force=True, tries=tries)
 
 
 def _write_page(page: Path, table: Leaderboard, listener: Listener) -> None:

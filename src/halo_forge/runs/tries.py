@@ -128,7 +128,10 @@ def add_tries(result: Result, problems: ProblemSet, store: RunStore, prices: Pri
     """The result of the first tries in `store`, with the later ones if its run has any."""
     if result.most_tries == 1:
         return result
-    return with_tries(result, problems, tries_of(result, store.files), prices)
+    from halo_forge.comparison.feedback_gain import feedback_gains  # slow to import, and most runs do without
+
+    result = with_tries(result, problems, tries_of(result, store.files), prices)
+    return result.model_copy(update={"feedback_gain": feedback_gains(result, tries_of(result, store.files))})
 
 
 def _failure(history: tuple[Turn, ...], judged: JudgedSample) -> _Failure:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 
 from halo_forge.store.files import RunFiles
 from halo_forge.store.lines import JudgedSample, read_samples_file
-from halo_forge.types import Feedback, SampleKeys
+from halo_forge.types import Feedback, Sample, SampleKey, SampleKeys, Turn
 
 
 def read_tries(
@@ -29,6 +29,18 @@ def read_tries(
                 failed.add(one.sample.key)
             yield number, one
         judged = _of_keys(files.of_try(feedback, number + 1), failed)
+
+
+def with_histories(tries: Iterable[tuple[int, JudgedSample]]) -> Iterator[tuple[tuple[Turn, ...], JudgedSample]]:
+    """Each of the tries that `read_tries` yields, with the earlier ones of its sample."""
+    latest: dict[SampleKey, tuple[tuple[Turn, ...], Sample]] = {}
+    for number, one in tries:
+        history: tuple[Turn, ...] = ()
+        if number > 1:
+            earlier, before = latest[one.sample.key]
+            history = (*earlier, Turn(before.text, one.sample.feedback or "", before.finish_reason))
+        latest[one.sample.key] = history, one.sample
+        yield history, one
 
 
 def _of_keys(files: RunFiles, keys: SampleKeys) -> Iterator[JudgedSample]:

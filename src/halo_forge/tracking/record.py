@@ -14,7 +14,7 @@ from halo_forge.types import Estimate
 
 _NUMBERS = {
     "total", "passed", "solved", "unscored", "missing",
-    "samples", "outcomes", "by_category", "tokens", "timing", "cost", "hardware",
+    "samples", "outcomes", "by_category", "tokens", "timing", "cost", "hardware", "later_tries", "feedback_gain",
 }  # fmt: skip
 _SIGNS = {"@": "_at_", "^": "_hat_", "+": "p"}
 _LONGEST_NAME = 60  # of one part; MLflow allows 250 in all
@@ -51,6 +51,9 @@ def metrics_of(result: Result) -> dict[str, float]:
     for name, value in _flat(result.model_dump(include=_NUMBERS, exclude_none=True, exclude_unset=True)):
         if isinstance(value, int | float) and not isinstance(value, bool):
             metrics[name] = value
+    for tries, gain in result.feedback_gain.items():
+        if gain is not None and gain.interval is not None:
+            metrics |= rate_metrics(f"feedback_gain/{tries}/difference", Estimate(None, *gain.interval, 0, 0))
     return metrics
 
 
@@ -58,7 +61,7 @@ def _flat(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any
     """The values in nested mappings, with unique names such as ``sampling/top_p``. ``None`` values are left out."""
     taken: set[str] = set()
     for key, inner in value.items():
-        part = _part(key)
+        part = _part(str(key))
         while part in taken:
             part += "_"
         taken.add(part)
@@ -142,4 +145,6 @@ def _sample_metrics(drawn: SampleFigures, prefix: str) -> Iterator[tuple[str, fl
     yield from rate_metrics(f"{prefix}/compile_rate", drawn.compile_rate)
     for k, estimate in drawn.pass_at_k.items():
         yield from rate_metrics(f"{prefix}/pass_at_{k}", estimate)
+    for tries, estimate in drawn.pass_after_tries.items():
+        yield from rate_metrics(f"{prefix}/pass_after_{tries}", estimate)
     yield from rate_metrics(f"{prefix}/strict_pass_at_1", drawn.strict_pass_at_1)

@@ -308,6 +308,7 @@ class CompareOptions:
 
     results: options.Results
     k: Annotated[str, typer.Option(metavar="K,K,…", help="Show pass@k for these k; the verdict is on the first.")] = "1"
+    tries: Annotated[int, typer.Option(help="Give the verdict on the rate after so many tries.")] = 1
     baseline: options.Baseline = None
     metrics: options.Metrics = None
     require: Annotated[

@@ -62,8 +62,6 @@ _OF_ONE_RUN = (
     "html",
     "track",
     "results_jsonl",
-    "tries",
-    "feedback",
     "config",
     "context",
 )

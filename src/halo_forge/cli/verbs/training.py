@@ -41,6 +41,10 @@ class RaftOptions:
     cycles: Annotated[int, typer.Option(help="Cycles of drawing, judging, keeping and training.")] = 2
     samples: Annotated[int, typer.Option("--samples", "-n", help="Samples a problem, of those that test.")] = 8
     train_samples: Annotated[int, typer.Option(help="Samples a problem, of those to train on.")] = 8
+    tries: Annotated[
+        int | None, typer.Option(help="Tries a sample; answers that were repaired are learnt too.", show_default="1")
+    ] = None
+    feedback: Annotated[str | None, typer.Option(hidden=True)] = None  # to say why full is refused
     temperature: Annotated[float, typer.Option(help="Of the test.")] = 0.7
     train_temperature: Annotated[float, typer.Option(help="Of the samples to train on.")] = 0.8
     top_p: options.TopP = 0.95

@@ -26,8 +26,10 @@ from halo_forge.report.html import charts
 from halo_forge.report.html.effort import effort_section, hardware_section, resource_section
 from halo_forge.report.html.parts import Section, Table
 from halo_forge.report.terminal import format_interval, format_percent
+from halo_forge.report.tries_text import gain_lines
 from halo_forge.result import Result
 from halo_forge.results.beside import Evidence
+from halo_forge.results.tries import first_try
 from halo_forge.types import Estimate, Outcome
 
 _LONGEST_SETTING = 160
@@ -76,6 +78,7 @@ def build(comparison: Comparison, evidences: Sequence[Evidence], cuts: Sequence[
     only = f"{names[0]} on {problems}" if isinstance(problems, str) else names[0]
     gaps = [(name, gap) for name, evidence in zip(names, evidences, strict=True) for gap in evidence.gaps]
     sections = (
+        _tries(rows),
         _curves(comparison),
         outcome_section(results_by_model(comparison), evidences),
         resource_section(comparison),
@@ -112,7 +115,7 @@ def _headline(comparison: Comparison) -> str:
     pair, *others = comparison.pairs
     if others or pair.direction is not Direction.WORSE or pair.difference is None:
         return comparison.headline
-    return f"{pair.a} is worse than {pair.b}: {format_points(pair.difference)} pts at pass@{comparison.k}."
+    return f"{pair.a} is worse than {pair.b}: {format_points(pair.difference)} pts at {comparison.measure()}."
 
 
 def _subline(rows: Sequence[Row]) -> Iterator[str]:
@@ -160,6 +163,31 @@ def _warnings(comparison: Comparison) -> Iterator[str]:
             yield f"{result.name}: NO SANDBOX was used; these programs ran with their user's own rights"
 
 
+def _tries(rows: Sequence[Row]) -> Section | None:
+    """Each result's tries, over all its problems."""
+    table: list[dict[str, str | Cell]] = []
+    verdicts = []
+    for place, row in enumerate(rows):
+        result, named = first_try(row.result), {"result": row.result.name} if len(rows) > 1 else {}
+        for number, one in result.all_tries.items() if result.later_tries else ():
+            rate = result.rates.get(f"pass_after_{number}", Estimate(None, None, None, 0, 0))
+            tokens = {"tokens in": one.prompt_tokens, "tokens out": one.completion_tokens}
+            table.append(
+                {
+                    **named,
+                    "try": str(number),
+                    "passed": f"{one.passed:,} of {one.samples:,}",
+                    "pass after it": rate_cell(rate),
+                    **{title: UNKNOWN if count is None else f"{count:,}" for title, count in tokens.items()},
+                    "": charts.interval_bar(rate, place),
+                }
+            )
+        if lines := " ".join(gain_lines(result)):
+            verdicts.append(f"{row.result.name}: {lines}" if named else lines)
+    note = " ".join(["A sample that failed got feedback and answered again.", *verdicts])
+    return Section("tries", "Tries", note=note, table=table, open_table=True) if table else None
+
+
 def _curves(comparison: Comparison) -> Section | None:
     drawn = curves(comparison)
     chart = charts.pass_at_k_chart(drawn)
@@ -204,7 +232,7 @@ def _categories(comparison: Comparison) -> Section | None:
             table.append({
                 "category": Cell(category.name, pluralise(category.problems, "problem")) if number == 0 else "",
                 **({"result": row.result.name} if len(comparison.rows) > 1 else {}),
-                f"pass@{comparison.k}": format_percent(estimate),
+                comparison.measure(): format_percent(estimate),
                 "95% interval": format_interval(estimate),
                 "": charts.interval_bar(estimate, number),
             })  # fmt: skip

@@ -17,6 +17,7 @@ from halo_forge.report.resource_text import model_names, resource_table, score_t
 from halo_forge.report.terminal import format_seconds
 from halo_forge.result import Hardware
 from halo_forge.results.beside import Evidence
+from halo_forge.results.tries import AfterTries
 
 _BINS = 24
 _MOST_SHOWN = 0.99  # share of the values that the axis covers; the last bin has the rest
@@ -78,7 +79,7 @@ def _effort(row: Row) -> Iterator[tuple[str, str]]:
         for name, number in (
             ("of them thinking", tokens.thinking),
             ("tokens/s", tokens.per_second),
-            ("cut at the token limit", tokens.truncated),
+            ("cut at the token limit", None if isinstance(result, AfterTries) else tokens.truncated),
         ):
             if number is not None:
                 yield name, f"{number:,.0f}"

@@ -80,13 +80,19 @@ def _entry(
     """One line of the list: the counts from each result, and a letter for the outcome of each sample."""
     counts = [(result.problems or {}).get(name) for result in results]
     category = next((count.category for count in counts if count is not None and count.category), None)
+    repaired = [[place for place, one in enumerate(found.get(name, ())) if _is_repaired(one)] for found in answers]
     return {
+        **({"repaired": repaired} if any(repaired) else {}),
         "id": name,
         "category": category,
         "language": None if task is None else task.language,
         "counts": [None if count is None else [count.c, count.n] for count in counts],
         "outcomes": ["".join(_LETTERS[one.verdict.outcome] for one in found.get(name, ())) for found in answers],
     }
+
+
+def _is_repaired(answer: Answer) -> bool:
+    return any(later.verdict.passed for later in answer.later)
 
 
 def _content(task: StoredProblem | None, answers: Sequence[Sequence[Answer]]) -> JSONObject:
@@ -117,6 +123,8 @@ def _answer(answer: Answer) -> JSONObject:
         "total": verdict.tests_total,
         "case": verdict.case,
         "stdout": verdict.stdout,
+        "feedback": sample.feedback,
+        "later": [{**_answer(one), "letter": _LETTERS[one.verdict.outcome]} for one in answer.later] or None,
     }
     return {name: value for name, value in fields.items() if value is not None}
 

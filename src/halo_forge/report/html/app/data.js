@@ -7,6 +7,7 @@ const opened = new Map();
 
 const outcomeOf = (letter) => index.letters[letter];
 const wordsOf = (letter) => index.words[outcomeOf(letter)];
+const isRepaired = (problem, model, position) => problem.repaired?.[model].includes(position) ?? false;
 const glyphOf = (letter) => (letter === "A" ? "✓" : letter);
 
 /** The texts of a problem, or null where they were left out. */

@@ -81,10 +81,35 @@ function column(problem, model, position, texts) {
     make("h3", {}, make("i", { class: keyOf(model) }), ...visible(index.models[model]),
       make("small", {}, count ? `${count[0]} of ${count[1]} passed` : "")),
     picker(letters, model, position, answer));
-  part.append(make("p", {}, make("b", { class: "outcome o-" + outcomeOf(letter) }, outcomeOf(letter).replaceAll("_", " ")),
-    " ", wordsOf(letter)));
-  if (answer) part.append(...answerParts(answer, texts.task, problem.language));
+  if (answer?.later) part.append(conversation([{ ...answer, letter }, ...answer.later], texts.task, problem.language));
+  else part.append(outcomeLine(letter), ...(answer ? answerParts(answer, texts.task, problem.language) : []));
   return part;
+}
+
+function outcomeLine(letter) {
+  return make("p", {}, make("b", { class: "outcome o-" + outcomeOf(letter) }, outcomeOf(letter).replaceAll("_", " ")),
+    " ", wordsOf(letter));
+}
+
+/** The tries of a sample in their order, with what the model was told between them and what it then changed. */
+function conversation(tries, task, language) {
+  const list = make("ol", { class: "conversation", "aria-label": "Tries" });
+  tries.forEach((answer, i) => {
+    const turn = make("li", {}, make("h4", { class: "speaker" }, `Try ${i + 1}`), outcomeLine(answer.letter), facts(answer));
+    const text = answerBox(answer, language);
+    if (i) {
+      list.append(make("li", { class: "told" }, make("h4", { class: "speaker" }, "Feedback"), plainBox("Feedback", answer.feedback ?? "")));
+      const words = `Difference from try ${i}: − removed, + added`;
+      turn.append(answer.text === tries[i - 1].text
+        ? make("p", { class: "note" }, `The answer is the same as in try ${i}.`)
+        : make("div", {}, make("h4", {}, words), diffBox(tries[i - 1].text, answer.text, words)));
+    }
+    turn.append(i ? make("details", {}, make("summary", {}, "The whole answer"), text) : text);
+    const judged = verdictParts(answer, task);
+    if (judged.length) turn.append(make("details", {}, make("summary", {}, "The verdict in full"), ...judged));
+    list.append(turn);
+  });
+  return list;
 }
 
 /** Which sample of a result is looked at: one back, one on, or any. */
@@ -104,13 +129,20 @@ function picker(letters, model, position, answer) {
 }
 
 function answerParts(answer, task, language) {
-  const parts = [facts(answer)];
+  const title = answer.form === "completion" ? "Answer (goes on where the prompt ends)" : "Answer";
+  return [facts(answer), ...verdictParts(answer, task), make("h4", {}, title), answerBox(answer, language)];
+}
+
+function verdictParts(answer, task) {
+  const parts = [];
   if (answer.detail) parts.push(make("h4", {}, "What the compiler or the tests said"), plainBox("Messages", answer.detail));
   if (answer.stdout !== undefined) parts.push(...outputParts(answer, task));
-  parts.push(make("h4", {}, answer.form === "completion" ? "Answer (goes on where the prompt ends)" : "Answer"));
-  const nodes = answerNodes(answer.text, language ?? "", answer.form === "completion");
-  parts.push(nodes.length ? box("Answer", nodes, "code") : make("p", { class: "note" }, "The answer is empty."));
   return parts;
+}
+
+function answerBox(answer, language) {
+  const nodes = answerNodes(answer.text, language ?? "", answer.form === "completion");
+  return nodes.length ? box("Answer", nodes, "code") : make("p", { class: "note" }, "The answer is empty.");
 }
 
 function outputParts(answer, task) {

@@ -35,7 +35,7 @@ function linesOf(text) {
   return { lines, whole };
 }
 
-function diffBox(expected, printed) {
+function diffBox(expected, printed, label = "Difference: lines with minus were expected, lines with plus were printed") {
   const want = linesOf(expected), got = linesOf(printed);
   const complete = want.whole && got.whole && want.lines.length <= MOST_LINES && got.lines.length <= MOST_LINES;
   // Where one of the two texts was cut, only as many lines as both have: the rest would all seem to be missing.
@@ -45,5 +45,5 @@ function diffBox(expected, printed) {
   const nodes = shown.map(([sign, line]) => make("span", { class: "line " + marks[sign] }, sign + " ", ...visible(line), "\n"));
   if (!nodes.length) nodes.push("nothing");
   if (!complete) nodes.push(make("span", { class: "cut" }, "The rest is not kept or not shown."));
-  return box("Difference: lines with minus were expected, lines with plus were printed", nodes, "diff");
+  return box(label, nodes, "diff");
 }

@@ -11,6 +11,7 @@ const KINDS = {
   solved: ["solved", (problem) => known(problem).some((model) => solvedBy(problem, model))],
   unsolved: ["never solved", (problem) => !known(problem).some((model) => solvedBy(problem, model))],
   sometimes: ["solved by some samples only", (problem) => ratesOf(problem).some((rate) => rate > 0 && rate < 1)],
+  ...(index.problems.some((problem) => problem.repaired) && { repaired: ["repaired in a later try", (problem) => "repaired" in problem] }),
   ...(index.models.length > 1 && {
     apart: ["results differ", (problem) => new Set(ratesOf(problem)).size > 1],
     sides: ["solved by some results only", (problem) => new Set(known(problem).map((model) => solvedBy(problem, model))).size > 1],
@@ -68,7 +69,7 @@ async function search(text, said) {
       found.set(number, true);
     } else if (texts) {
       const sets = texts.answers.map((answers) => new Set(answers.flatMap((answer, position) =>
-        has(answer.text) || has(answer.detail) || has(answer.stdout) ? [position] : [])));
+        [answer, ...(answer.later ?? [])].some((one) => [one.text, one.detail, one.stdout, one.feedback].some(has)) ? [position] : [])));
       if (sets.some((set) => set.size)) found.set(number, sets);
     }
   }

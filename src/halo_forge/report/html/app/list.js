@@ -35,10 +35,11 @@ function strip(number, problem, model) {
   const count = problem.counts[model];
   const name = index.models[model];
   const words = count ? `${count[0]}/${count[1]}` : "n/a";
+  const later = (position) => (isRepaired(problem, model, position) ? ", and passed in a later try" : "");
   const cells = [...problem.outcomes[model]].slice(0, MOST_CELLS).map((letter, position) => make("button", {
-    type: "button", tabindex: position ? "-1" : "0", title: wordsOf(letter),
-    class: "cell o-" + outcomeOf(letter) + (matches(number, model, position) ? "" : " off"),
-    "aria-label": `${name}, sample ${position + 1}: ${outcomeOf(letter).replaceAll("_", " ")}`,
+    type: "button", tabindex: position ? "-1" : "0", title: wordsOf(letter) + later(position),
+    class: "cell o-" + outcomeOf(letter) + (matches(number, model, position) ? "" : " off") + (later(position) ? " repaired" : ""),
+    "aria-label": `${name}, sample ${position + 1}: ${outcomeOf(letter).replaceAll("_", " ")}${later(position)}`,
     "data-problem": String(number), "data-model": String(model), "data-position": String(position),
   }, glyphOf(letter)));
   const more = problem.outcomes[model].length - cells.length;

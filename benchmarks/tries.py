@@ -1,0 +1,62 @@
+"""How often the intervals of second tries cover the truth, and whether missing verdicts bias the rate. Simulated.
+
+python benchmarks/tries.py
+"""
+
+from __future__ import annotations
+
+import numpy as np
+
+from halo_forge.comparison.margin import margin_interval
+from halo_forge.comparison.statistics import interval
+from halo_forge.metrics import mean_pass_at_k, pass_at_k
+from halo_forge.result import ProblemCount, TryCount
+from halo_forge.results.tries import counts_after
+
+RUNS = 1000
+# Problems, samples, the beta distribution of a problem's chance p, the chance of a repair as a + b * p, and the share
+# of second tries without a verdict.
+SETTINGS = (
+    (16, 2, (0.3, 3), (0.02, 0.5), 0.0),
+    (40, 2, (0.5, 0.5), (0.0, 1.0), 0.0),
+    (40, 2, (0.2, 0.2), (0.03, 0.9), 0.0),
+    (164, 2, (0.5, 0.5), (0.2, 0.5), 0.0),
+    (164, 10, (0.3, 1), (0.0, 0.3), 0.0),
+    (164, 2, (0.5, 0.5), (0.2, 0.5), 0.2),
+)
+
+
+def simulate(problems: int, n: int, beta: tuple[float, float], repair: tuple[float, float], lost: float) -> str:
+    """A line of the table."""
+    random = np.random.default_rng(0)
+    mean, square = beta[0] / sum(beta), beta[0] * (beta[0] + 1) / sum(beta) / (sum(beta) + 1)
+    after = mean + repair[0] * (1 - mean) + repair[1] * (mean - square)
+    gain = after - (2 * mean - square)
+    found = []
+    for _ in range(RUNS):
+        p = random.beta(*beta, problems)
+        first = random.binomial(n, p)
+        judged = random.binomial(n - first, 1 - lost)
+        second = random.binomial(judged, repair[0] + repair[1] * p)
+        counts = {
+            str(name): ProblemCount(n=n, c=int(c), tries={2: TryCount(n=int(tried), c=int(passed))})
+            for name, (c, tried, passed) in enumerate(zip(first, judged, second, strict=True))
+        }
+        pairs = list((counts_after(counts, 2) or {}).values())
+        rate = mean_pass_at_k(pairs, 1)
+        rates, again = [c / total for total, c in pairs], [pass_at_k(n, int(c), 2) for c in first]
+        ours, paired_t = margin_interval(np.subtract(rates, again).tolist()), interval(rates, again)
+        covered = [
+            low <= truth <= high for truth, (low, high) in ((after, rate.bounds), (gain, ours), (gain, paired_t))
+        ]
+        found.append([rate.value - after, *covered])
+    bias, *coverage = np.mean(found, axis=0)
+    shares = " | ".join(f"{share:.1%}" for share in coverage)
+    return f"| {problems} x {n} | {lost:.0%} | {after:.1%} | {100 * gain:+.1f} | {100 * bias:+.2f} | {shares} |"
+
+
+if __name__ == "__main__":
+    print("| samples | no verdict | rate | gain (pts) | bias (pts) | rate covered | gain covered | by paired t |")
+    print("|---" * 8 + "|")
+    for setting in SETTINGS:
+        print(simulate(*setting), flush=True)

@@ -1,0 +1,81 @@
+"""Does feedback help more than asking again? Holds the rate after n tries against pass@n of the same run.
+
+Both allow a problem n answers and stop at the first that passes. They share their first answers, so they are paired by
+problem. Most problems differ by 0 and a few by much, where the t interval is too narrow; so the interval is the gate's.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+from operator import attrgetter
+from statistics import fmean
+
+from halo_forge.comparison.margin import margin_interval
+from halo_forge.metrics import pass_at_k
+from halo_forge.result import FeedbackGain, MeanTokens, ProblemCount, Result
+from halo_forge.results.tries import counts_after
+from halo_forge.store import JudgedSample
+from halo_forge.types import Sample
+
+
+@dataclass(slots=True)
+class _Tokens:
+    """One kind of tokens of the judged samples, by problem."""
+
+    of: Callable[[Sample], int | None]
+    by_try: Counter[tuple[str, int]] = field(default_factory=Counter)
+    first_failed: Counter[str] = field(default_factory=Counter)
+    is_known: bool = True
+
+    def add(self, number: int, judged: JudgedSample) -> None:
+        name, count = judged.sample.problem_id, self.of(judged.sample)
+        self.is_known &= count is not None
+        self.by_try[name, number] += count or 0
+        if number == 1 and not judged.verdict.passed:
+            self.first_failed[name] += count or 0
+
+    def with_feedback(self, problems: Mapping[str, ProblemCount], tries: int) -> float | None:
+        """What a conversation of at most `tries` took."""
+        spent = (sum(self.by_try[name, n + 1] for n in range(tries)) / one.n for name, one in problems.items())
+        return fmean(spent) if self.is_known else None
+
+    def asking_again(self, problems: Mapping[str, ProblemCount], tries: int) -> float | None:
+        """What it takes to draw a problem's samples until one passes, at most `tries` of them."""
+
+        def expected(name: str, n: int, c: int) -> float:
+            total, of_a_failure = self.by_try[name, 1], self.first_failed[name] / max(1, n - c)
+            chances = (1 - pass_at_k(n, c, drawn) if drawn else 1.0 for drawn in range(tries))  # that these all fail
+            return sum(chance * (total - drawn * of_a_failure) / (n - drawn) for drawn, chance in enumerate(chances))
+
+        return fmean(expected(name, one.n, one.c) for name, one in problems.items()) if self.is_known else None
+
+
+def feedback_gains(result: Result, judged: Iterable[tuple[int, JudgedSample]]) -> dict[int, FeedbackGain | None]:
+    """`Result.feedback_gain`, given all its tries (`halo_forge.results.tries.tries_of`)."""
+    prompt, completion = _Tokens(attrgetter("prompt_tokens")), _Tokens(attrgetter("n_tokens"))
+    for number, one in judged:
+        if one.verdict.score is not None:
+            prompt.add(number, one)
+            completion.add(number, one)
+    return {tries: _gain(result.problems or {}, tries, prompt, completion) for tries in result.later_tries}
+
+
+def _gain(problems: Mapping[str, ProblemCount], tries: int, prompt: _Tokens, answer: _Tokens) -> FeedbackGain | None:
+    after = counts_after(problems, tries)
+    if not after or any(count.n < tries for count in problems.values()):
+        return None
+    again = [pass_at_k(count.n, count.c, tries) for count in problems.values()]
+    gaps = [c / n - other for (n, c), other in zip(after.values(), again, strict=True)]
+    return FeedbackGain(
+        pass_at_k=fmean(again),
+        difference=fmean(gaps),
+        interval=margin_interval(gaps) if len(gaps) > 1 else None,
+        tokens_with_feedback=MeanTokens(
+            prompt=prompt.with_feedback(problems, tries), completion=answer.with_feedback(problems, tries)
+        ),
+        tokens_asking_again=MeanTokens(
+            prompt=prompt.asking_again(problems, tries), completion=answer.asking_again(problems, tries)
+        ),
+    )
