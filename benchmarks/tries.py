@@ -14,30 +14,32 @@ from halo_forge.result import ProblemCount, TryCount
 from halo_forge.results.tries import counts_after
 
 RUNS = 1000
-# Problems, samples, the beta distribution of a problem's chance p, the chance of a repair as a + b * p, and the share
-# of second tries without a verdict.
+# Problems, samples, the beta distribution of a problem's chance p, the chance of a repair as a + b * p, the share of
+# problems that are always repaired, and the share of second tries without a verdict.
 SETTINGS = (
-    (16, 2, (0.3, 3), (0.02, 0.5), 0.0),
-    (40, 2, (0.5, 0.5), (0.0, 1.0), 0.0),
-    (40, 2, (0.2, 0.2), (0.03, 0.9), 0.0),
-    (164, 2, (0.5, 0.5), (0.2, 0.5), 0.0),
-    (164, 10, (0.3, 1), (0.0, 0.3), 0.0),
-    (164, 2, (0.5, 0.5), (0.2, 0.5), 0.2),
+    (16, 2, (0.3, 3), (0.02, 0.5), 0.0, 0.0),
+    (40, 2, (0.5, 0.5), (0.0, 1.0), 0.0, 0.0),
+    (40, 10, (0.3, 3), (0.0, 0.9), 0.04, 0.0),
+    (164, 2, (0.5, 0.5), (0.2, 0.5), 0.0, 0.0),
+    (164, 10, (0.3, 1), (0.0, 0.3), 0.0, 0.0),
+    (164, 2, (0.5, 0.5), (0.2, 0.5), 0.0, 0.2),
 )
 
 
-def simulate(problems: int, n: int, beta: tuple[float, float], repair: tuple[float, float], lost: float) -> str:
+def simulate(
+    problems: int, n: int, beta: tuple[float, float], repair: tuple[float, float], always: float, lost: float
+) -> str:
     """A line of the table."""
     random = np.random.default_rng(0)
     mean, square = beta[0] / sum(beta), beta[0] * (beta[0] + 1) / sum(beta) / (sum(beta) + 1)
-    after = mean + repair[0] * (1 - mean) + repair[1] * (mean - square)
+    after = always + (1 - always) * (mean + repair[0] * (1 - mean) + repair[1] * (mean - square))
     gain = after - (2 * mean - square)
     found = []
     for _ in range(RUNS):
         p = random.beta(*beta, problems)
         first = random.binomial(n, p)
         judged = random.binomial(n - first, 1 - lost)
-        second = random.binomial(judged, repair[0] + repair[1] * p)
+        second = random.binomial(judged, np.where(random.random(problems) < always, 1, repair[0] + repair[1] * p))
         counts = {
             str(name): ProblemCount(n=n, c=int(c), tries={2: TryCount(n=int(tried), c=int(passed))})
             for name, (c, tried, passed) in enumerate(zip(first, judged, second, strict=True))

@@ -387,15 +387,18 @@ class Result(_Part):
         name = self.setting("model", "name")
         return name if isinstance(name, str) else None
 
-    def records(self) -> list[JSONObject]:
+    def records(self, *, later_tries: bool = False) -> list[JSONObject]:
         """One dict for each sample, with its verdict, read from the files beside the result. ``pandas`` takes the list.
+
+        Args:
+            later_tries: one for each try of a sample, with its number as ``try``.
 
         Raises:
             ResultFileError: those files are missing, or belong to a later run.
         """
         from halo_forge.results.records import records_of
 
-        return records_of(self)
+        return records_of(self, later_tries=later_tries)
 
     def _repr_html_(self) -> str:
         """The table that a notebook shows."""

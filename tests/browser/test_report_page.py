@@ -362,3 +362,24 @@ def test_a_loss_on_two_benchmarks_and_the_way_to_its_samples(browser: Any, tmp_p
     tab.get_by_role("button", name="two: HumanEval/0", exact=True).click()
     expect(tab.locator("dialog")).to_contain_text("has_close_elements")
     page.check()
+
+
+def test_the_tries_of_a_sample_are_a_conversation_of_plain_text(browser: Any, tmp_path: Path) -> None:
+    markup = "<img src=x onerror='window.hacked=1'>"
+    texts = [f"```python\n# first\nprint({markup!r})\n```", "```python\n# first\nprint('ok')\n```"]
+    problem = {"id": "p", "prompt": "Print ok.", "language": "python", "expected_output": "ok"}
+    lines = [{"problem_id": "p", "try": number, "text": text} for number, text in enumerate(texts, 1)]
+    (tmp_path / "p.jsonl").write_text(json.dumps(problem))
+    (tmp_path / "a.jsonl").write_text("\n".join(map(json.dumps, lines)))
+    words = ("-m", "scripted:a.jsonl", "-p", "p.jsonl", "-n", "1", "--tries", "2", "--html", "report.html")
+    halo_forge(tmp_path, "benchmark", "run", *words)
+    page = Watched.opened(browser, tmp_path / "report.html")
+    expect(page.tab.locator("#tries")).to_contain_text("1 of 1")
+    page.tab.get_by_label("wrong answer, and passed in a later try").click()
+    turns = page.tab.locator(".conversation > li")
+    expect(turns.locator(".speaker")).to_have_text(["Try 1", "Feedback", "Try 2"])
+    expect(turns.nth(1)).to_contain_text(markup)
+    expect(turns.nth(2).locator(".diff .gone")).to_have_text(f"- print({markup!r})")
+    expect(turns.nth(2).locator(".diff .came")).to_have_text("+ print('ok')")
+    assert page.tab.locator("img").count() == 0
+    page.check()

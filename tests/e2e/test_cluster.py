@@ -7,8 +7,9 @@ import shutil
 import signal
 import subprocess
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +18,7 @@ import psutil
 import pytest
 
 import halo_forge
-from e2e.conftest import HALO_FORGE, CommandLine
+from e2e.conftest import HALO_FORGE, Answer, CommandLine
 from environments import make_environment
 from halo_forge.problems import load_problems
 from patience import SOON_S
@@ -273,3 +274,28 @@ def test_the_manifest_for_kubernetes_starts_what_the_judge_needs() -> None:
     workers = manifest["spec"]["workerGroupSpecs"][0]["template"]["spec"]["containers"][0]
     assert {"name": "RAY_worker_niceness", "value": "0"} in workers["env"]
     assert workers["securityContext"]
+
+
+def assert_later_tries_go_on_from_the_first(halo: CommandLine, run: Callable[..., Answer], address: str) -> None:
+    """The second answer is right only after the first one's edit, so the machine that judges needs the history."""
+    test = (
+        'if [ "$(cat a.py b.py | tr -d "\\n")" = "a = 1b = 2" ]; then echo ok 1 - both; else echo not ok 1 - both; fi'
+    )
+    project = {"files": {"a.py": "", "b.py": ""}, "editable": ["a.py", "b.py"], "expected_tests": ["both"]}
+    halo.write("p.jsonl", {"id": "p", "prompt": "Edit.", "project": {**project, "test": f'({test}) > "$REPORT"'}})
+    first = [{"problem_id": "p", "text": f"a.py\n```python\na = {value}\n```"} for value in (1, 0)]
+    halo.write("answers.jsonl", *first, {"problem_id": "p", "try": 2, "text": "b.py\n```python\nb = 2\n```"})
+    command = ("benchmark", "run", "-m", "scripted:answers.jsonl", "-p", "p.jsonl", "-n", "2", "--k", "1")
+    answer = run(*command, "--tries", "2", "--cluster", address, "-o", "x.json")
+    assert answer.status == 0, answer.err
+    assert halo.json("x.json")["pass_after_tries"] == {"1": 0, "2": 0.5}
+    assert all("both: failed" in line["feedback"] for line in halo.lines("x.tries/errors-2.samples.jsonl"))
+
+
+def test_a_server_judges_later_tries(halo: CommandLine) -> None:
+    with judge_server() as (address, _):
+        assert_later_tries_go_on_from_the_first(halo, halo, address)
+
+
+def test_a_ray_cluster_judges_later_tries(halo: CommandLine, cluster: RayCluster) -> None:
+    assert_later_tries_go_on_from_the_first(halo, partial(cluster.halo, halo.directory), "auto")

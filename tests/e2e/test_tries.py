@@ -191,6 +191,7 @@ def test_a_function_gets_its_answer_without_thinking_and_the_feedback(halo: Comm
 
     result = hf.run(model, PROBLEMS[:1], samples=1, tries=3, output=halo.directory / "x.json")
     assert result.pass_after_tries == {1: 0, 2: 1, 3: 1}
+    assert [(one["try"], one["passed"]) for one in result.records(later_tries=True)] == [(1, False), (2, True)]
     task, answer, told = conversations[1]
     assert (task, answer) == (conversations[0][0], {"role": "assistant", "content": BROKEN})
     assert told["role"] == "user"

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.result import Result
+from halo_forge.results.tries import tries_of
 from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
 from halo_forge.store.lines import decode_line, read_lines
 from halo_forge.types import JSONObject, Outcome
@@ -16,7 +17,7 @@ from halo_forge.types import JSONObject, Outcome
 _LEFT_OUT = ("token_ids", "program")  # of no use in a table, and the first is most of its size
 
 
-def records_of(result: Result) -> list[JSONObject]:
+def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]:
     """See `Result.records`."""
     files = RunFiles.of(Path(result.path or "result"))
     if not (result.path and files.samples.exists() and files.problems.exists()):
@@ -29,6 +30,10 @@ def records_of(result: Result) -> list[JSONObject]:
     counts = (result.problems or {}).items()
     if any((found[name, True], found[name, False]) != (count.c, count.n - count.c) for name, count in counts):
         raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
+    if later_tries:
+        later = ((number, one) for number, one in tries_of(result, files) if number > 1)
+        records = [{**record, "try": 1} for record in records]
+        records += [{**_record(one, problems[one.sample.problem_id]), "try": number} for number, one in later]
     return sorted(records, key=lambda record: (places[record["problem_id"]], record["index"]))
 
 
