@@ -104,6 +104,13 @@ def test_the_model_is_told_its_own_errors_and_nothing_of_the_tests(judges: Judge
     assert "too few arguments to function" in str(in_the_tests.errors)
     assert SECRET in in_the_tests.detail
     assert SECRET not in str(in_the_tests.errors)
+    like_a_compiler = 'fprintf(stderr, "src/twice.c:1: error: %d", n); abort();'
+    source = f"#include <stdio.h>\n#include <stdlib.h>\nint twice(int n) {{ {like_a_compiler} }}"
+    forged = of_c(
+        judges, source, {**C, "files": {**C["files"], "t.c": TESTS_C.replace("twice(0)", f"twice({SECRET})")}}
+    )
+    assert SECRET in forged.detail
+    assert SECRET not in str(forged.errors)
 
 
 def test_the_reference_names_the_expected_tests(both: Judges) -> None:

@@ -225,8 +225,9 @@ def test_without_an_input_the_output_is_shown_but_not_the_expected_one(judges: J
     assert "KeyError: 'horse'" in told(judges, problem, "print({}['horse'])")[0]
 
 
-def test_an_assertion_is_quoted_only_if_the_prompt_has_it(judges: Judges) -> None:
-    problem = python({"prompt": "Write f.\nassert f(1) == 23", "tests": "assert f(1) == 23\nassert f(1) == 2"})
+@pytest.mark.parametrize("shown", ["assert f(1) == 23", ">>> f( 1 )\n    23", "For example, `f(1)` returns `23`."])
+def test_an_assertion_is_quoted_only_if_the_prompt_has_it(judges: Judges, shown: str) -> None:
+    problem = python({"prompt": f"Write f.\n{shown}", "tests": "assert f(1) == 23\nassert f(1) == 2"})
     assert "This test fails: assert f(1) == 23" in told(judges, problem, "def f(x): return 0")[0]
     assert "A hidden test fails" in told(judges, problem, "def f(x): return 23")[0]
 

@@ -61,6 +61,7 @@ expected str instance, NAME found
 NAME\\(\\) missing N required positional arguments?
 NAME\\(\\) takes N positional arguments? but N (was|were) given
 NAME\\(\\) got an unexpected keyword argument
+NAME expected N arguments?, got N
 NAME\\(\\) (arg is an empty sequence|iterable argument is empty)
 ((list|string|tuple|pop|list assignment) )?index out of (range|bounds)
 pop from (an )?empty (list|set|deque)
@@ -89,6 +90,7 @@ stack overflow
 """
 # Such as ``Sample Input 1`` or ``**Output:**``: on a line of its own, or before a colon.
 _LABEL = r"[^\w\n]*+(?:(?:sample|example|expected) )?{}(?: ?#?\d+)?+(?:[^\w\n]*+\n(?:```\w*\n)?|[*_]*:[*_]* ?`?)"
+_GIVES = r"[\s`#]*+(?:(?:should )?returns?|is|==?>?|->|➞)?[\s`]*+"  # between a call and its value
 _INPUT, _OUTPUT = (_LABEL.format(word) for word in ("input", "output"))
 
 
@@ -184,11 +186,25 @@ def of_suite(problem: Problem, answer: str, *, test: str, line: str, exception: 
     defined = set(re.findall(r"\b(?:def|class) +(\w+)", problem.tests or ""))
     names = [name for name in re.split(r"\.|::", re.split(r"[\[( ]", test)[0]) if name in defined][-2:]
     found = f"The test {'.'.join(names)} fails." if names else "A hidden test fails."
-    if line and line in {shown.strip() for shown in problem.prompt.splitlines()}:
+    if problem.entry_point is not None:
+        line = line.replace("assert candidate(", f"assert {problem.entry_point}(")
+    if _is_shown(line, problem.prompt):
         found = f"This test fails: {line}"
     if exception.startswith(("AssertionError", "Failed")):
         return found
     return f"{found}\n{own_exception(exception, f'{problem.prompt} {problem.entry_point} {answer}')}"
+
+
+def _is_shown(line: str, prompt: str) -> bool:
+    """Whether the prompt has this line of a suite, or the call and the value of ``assert f(1) == 2`` as an example."""
+    if line and line in {shown.strip() for shown in prompt.splitlines()}:
+        return True
+    call, _, value = "".join(line.removeprefix("assert ").split()).rpartition("==")
+    if not call.endswith(")") or not value:
+        return False
+    blank = r"\s*+"
+    call, value = (blank.join(map(re.escape, text)) for text in (call, value))
+    return re.search(rf"{call}{_GIVES}{value}(?!\w|\.\d)", prompt) is not None
 
 
 def also_without_tests(with_tests: str, without_tests: str) -> str:

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from halo_forge.errors import pluralise
 from halo_forge.project import Project
 from halo_forge.verifiers.project.reports import Status, TestResult
+from halo_forge.verifiers.safe_errors import own_exception
 
 _MOST_READ = 200_000  # characters of an output
 _MOST_NAMED = 10  # tests
@@ -73,9 +74,17 @@ def _messages(output: str) -> Iterator[list[str]]:
     yield lines
 
 
-def failed_tests(failed: Sequence[TestResult], total: int) -> str:
-    """The names of tests that did not pass, without their parameters, which are inputs and expected values."""
-    lines = dict.fromkeys(f"{test.name.partition('[')[0]}: {crashed(test) or test.status}" for test in failed)
+def failed_tests(failed: Sequence[TestResult], total: int, known: str) -> str:
+    """The names of tests that did not pass, without their parameters, which are inputs and expected values.
+
+    Args:
+        known: see `own_exception`.
+    """
+
+    def why(test: TestResult) -> str:
+        return (own_exception(test.message, known) if crashed(test) else "") or test.status
+
+    lines = dict.fromkeys(f"{test.name.partition('[')[0]}: {why(test)}" for test in failed)
     more = ["…"] if len(lines) > _MOST_NAMED else []
     return "\n".join([f"{len(failed)} of {pluralise(total, 'test')} did not pass:", *list(lines)[:_MOST_NAMED], *more])
 

@@ -36,6 +36,7 @@ from halo_forge.verifiers.project.command import TestRun, project_command
 from halo_forge.verifiers.project.edits import edited_files
 from halo_forge.verifiers.project.reports import Status, results_of
 from halo_forge.verifiers.project.setup import setup_of
+from halo_forge.verifiers.safe_errors import own_exception
 
 _BUILD_AND_TEST_S = 55.0  # beyond the run's limit for a program, which makes a minute by default
 _TMP_MB = 1024  # beyond the tree
@@ -215,14 +216,19 @@ def _verdict(
     if run.is_report_cut:
         return build(Outcome.OUTPUT_LIMIT, detail="the report of the tests is too long", passed=0)
     crash = Outcome.RUNTIME_ERROR if ended is None else ended[0]
+    # The answer has run, so the output may be its own and have what it saw of the tests.
+    known = "\n".join(
+        [builder.answer, *(project.text(path) or "" for path in project.paths() if project.is_editable(path))]
+    )
     if none_ran:
         detail = f"no test was reported (exit status {run.execution.exit_code})\n"
-        return build(crash, detail=detail + output, errors=detail + messages.compiler_errors(output, project), passed=0)
+        errors = f"no test was reported\n{own_exception(output, known)}"
+        return build(crash, detail=detail + output, errors=errors, passed=0)
     has_ended_early = any(test.status is Status.MISSING for test in failed)
     return build(
         crash if has_ended_early else Outcome.RUNTIME_ERROR if messages.crashed(failed[0]) else Outcome.WRONG_ANSWER,
         detail=messages.failure_details(failed, len(results)) + (f"\n\n{run.output}" if has_ended_early else ""),
-        errors=messages.failed_tests(failed, len(results)),
+        errors=messages.failed_tests(failed, len(results), known),
         passed=len(results) - len(failed),
     )
 
