@@ -76,9 +76,9 @@ def test_an_example_that_fails_is_not_the_models_failure(judges: Judges, tmp_pat
 
 def test_a_set_a_track_and_an_exercise_give_the_same_problems(tmp_path: Path) -> None:
     directories = [write_exercise(tmp_path, language) for language in EXERCISES]
-    lesson = write_exercise(tmp_path / "other", "go", "lesson")
-    (tmp_path / "go/exercises/concept").mkdir()
-    lesson.rename(tmp_path / "go/exercises/concept/lesson")
+    for lessons in ("go/exercises/concept", "go/concepts"):
+        (tmp_path / lessons).mkdir()
+        write_exercise(tmp_path, "go", "lesson").rename(tmp_path / lessons / "lesson")
     problems = load_problems(str(tmp_path)).problems
     assert [(one.id, one.category) for one in problems] == [(f"{name}/twice", name) for name in EXERCISES]
     assert [only(directory).hash for directory in directories] == [one.hash for one in problems]

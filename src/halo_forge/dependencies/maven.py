@@ -32,8 +32,8 @@ def jar(coordinates: str) -> Dependency:
     """The jar ``GROUP:ARTIFACT:VERSION``, which may be followed by ``#`` and its SHA-256 or SHA-1."""
     if (found := _COORDINATES.fullmatch(coordinates)) is None:
         raise DependencyError(f"{quote(coordinates)} names no jar; write GROUP:ARTIFACT:VERSION, or the same #SHA256")
-    name = coordinates.partition("#")[0]
-    return Dependency(name, ("maven", coordinates), partial(_install, *found.groups()), "CLASSPATH", _JAR)
+    install = partial(_install, found[1], found[2], found[3], found[4])
+    return Dependency(coordinates.partition("#")[0], ("maven", coordinates), install, "CLASSPATH", _JAR)
 
 
 def _install(group: str, artifact: str, version: str, checksum: str | None, directory: Path) -> tuple[str, str | None]:

@@ -22,10 +22,11 @@ from halo_forge.problems.selection import Selection
 from halo_forge.types import Language, LimitOverrides, Problem
 
 _MAX_DEPTH = 4  # LANGUAGE/exercises/practice/NAME
+_LESSONS = ("concept", "concepts")  # folders of a track that have a .meta too
 # These ask to refactor code that works, or to write tests, so an answer that changes nothing would pass.
 _STUB_PASSES = frozenset(
-    {"go/counter", "java/tree-building", "javascript/ledger"}
-    | {f"{language}/{name}" for language in ("go", "java", "python") for name in ("ledger", "markdown")}
+    {"go/counter", "java/tree-building"}
+    | {f"{language}/{name}" for language in TRACKS for name in ("ledger", "markdown")}
 )
 _LIMITS = {"bank-account": LimitOverrides(processes=2048)}  # its tests start 1,000 threads
 _RULES = (
@@ -60,7 +61,7 @@ def _find(directory: Path, depth: int = _MAX_DEPTH) -> Iterator[Path]:
         yield directory
     elif depth:
         for below in sorted(filter(os.path.isdir, directory.glob("[!.]*"))):
-            if (directory.name, below.name) != ("exercises", "concept"):  # those are lessons
+            if below.name not in _LESSONS:
                 yield from _find(below, depth - 1)
 
 
@@ -69,7 +70,7 @@ def _problem(directory: Path) -> Problem:
     try:
         exercise = Exercise.read(directory)
         language = exercise.language
-        if language not in TRACKS:
+        if language is None or language not in TRACKS:
             raise ValueError(f"only exercises in {', '.join(TRACKS)} can be judged")
         project = TRACKS[language](exercise)
     except ValueError as error:
