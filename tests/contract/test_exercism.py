@@ -125,7 +125,7 @@ def test_an_example_with_crates_of_its_own_is_no_reference(tmp_path: Path) -> No
         ("[", "does not name"),
         ('{"files": {"solution": ["twice.py"], "test": [], "example": [".meta/example.py"]}}', "does not name"),
         ('{"files": {"solution": ["../a.py"], "test": ["twice_test.py"], "example": ["twice.py"]}}', "is missing"),
-        ('{"files": {"solution": ["a.rb"], "test": ["twice_test.py"], "example": ["twice.py"]}}', "only exercises in"),
+        ('{"files": {"solution": ["a.rb"], "test": ["a.rb"], "example": ["twice.py"]}}', "only exercises in"),
     ],
 )
 def test_a_broken_exercise_is_named_and_the_others_count(tmp_path: Path, config: str, says: str) -> None:
