@@ -265,6 +265,23 @@ class Submission:
 
 
 @dataclass(frozen=True, slots=True)
+class Blank:
+    """The function that an answer writes, in a problem from a repository (docs/from-repo.md).
+
+    Attributes:
+        name: with those of the classes around it, such as ``Version.parse``.
+        line: that of its ``def``, from 1, in the project's one editable file.
+        roots: the directories of the project to import from.
+        original: its text with the body.
+    """
+
+    name: str
+    line: int
+    roots: tuple[str, ...]
+    original: str = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
 class Turn:
     """An earlier try at a problem: the `Sample.text` that failed, and the message that the model got in reply."""
 
@@ -308,6 +325,7 @@ class Problem:
         stop_at_first_failure: whether the tests after one that failed are left out, for all-or-nothing rewards. They
             count as not passed.
         project: the files that an answer changes, with their tests (`TestStyle.PROJECT`). `prompt` shows them.
+        blank: the function that `project` lacks. pytest then runs its expected tests, and it has no commands.
         texts: the texts of the data set from which `prompt` was made, for the prompts of other harnesses.
         history: the earlier tries of the one sample that answers this copy of the problem, oldest first.
         wants_errors: whether a failure's verdict should have `Verdict.errors`, because another try may follow.
@@ -344,6 +362,7 @@ class Problem:
     project: Project | None = None
     history: tuple[Turn, ...] = ()
     wants_errors: bool = False
+    blank: Blank | None = None
 
     @property
     def test_style(self) -> TestStyle:
@@ -391,6 +410,7 @@ class Problem:
             **_unless(dict.fromkeys(sampling), sampling=sampling),
             **_unless(None, custom=self.custom and _pick(self.custom, "command", "files")),
             **_unless(None, project=self.project and self.project.identity()),
+            **_unless(None, blank=self.blank and _pick(self.blank, "name", "line", "roots")),
             **_unless(None, tests=self.tests, entry_point=self.entry_point, preamble=self.preamble),
             **_unless(Framework.ASSERTS, framework=self.framework),
             **_unless(False, prompt_is_code=self.prompt_is_code, limit_per_test=self.limit_per_test),

@@ -17,7 +17,7 @@ from halo_forge import __version__
 from halo_forge.cli import NOT_DONE, STOPPED, USERS_MISTAKE
 from halo_forge.cli.options import command
 from halo_forge.cli.terminal import err
-from halo_forge.cli.verbs import benchmark, decide, serve, tools, training
+from halo_forge.cli.verbs import benchmark, decide, from_repo, serve, tools, training
 from halo_forge.errors import Cancelled, HaloForgeError, UserError
 
 _STDOUT = 1
@@ -55,6 +55,7 @@ benchmarks.command("report", help=benchmark.REPORT_HELP)(command(benchmark.Repor
 sft.command("train", help=training.SFT_HELP)(command(training.SftOptions, "sft_training:run_sft"))
 raft.command("train", help=training.RAFT_HELP)(command(training.RaftTrainOptions, "raft_run:run_raft"))
 tools.data.command("check", help=tools.CHECK_HELP)(command(tools.CheckOptions, "data_check:check_set"))
+tools.data.command("from-repo", help=from_repo.HELP)(command(from_repo.FromRepoOptions, "from_repo:from_repo"))
 
 app.add_typer(benchmarks, name="benchmark")
 app.add_typer(sft, name="sft")

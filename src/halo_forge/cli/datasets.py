@@ -80,7 +80,7 @@ def show_problem(problem_set: str, problem_id: str) -> None:
         if checker is not None:
             parts[f"{role} ({checker.convention.value})"] = checker.files.get(checker.main)
     if (project := problem.project) is not None:
-        parts |= {"files": "\n".join(project.paths()), "build": project.build, "test": project.test}
+        parts |= {"files": "\n".join(project.paths()), "build": project.build, "test": project.test or None}
         parts["expected tests"] = "\n".join(project.expected_tests) or "those that the reference passes"
     for number, case in enumerate(problem.cases, 1):
         parts[f"input of case {number}"] = case.stdin or None

@@ -78,7 +78,20 @@ def _refuse_test_set(option: str, name: str | None) -> None:
         raise UserError(f"{option} {name}: these problems only test; train on {TRAINING_SETS[name]}")
 
 
+def _without_forgeable(parts: Split) -> Split:
+    """The split without the training problems from a repository whose verdicts an answer can forge."""
+    train = tuple(p for p in parts.train if not (p.in_process and p.blank))
+    why = "their tests run in the answer's process, where a model can learn to forge a pass"
+    if not train:
+        raise UserError(f"no problem is left to train on: {why}; --allow-in-process takes them")
+    if marked := len(parts.train) - len(train):
+        note(f"note: {marked} of {len(parts.train)} problems are not trained on: {why}; --allow-in-process takes them")
+    return replace(parts, train=train)
+
+
 def _run(options: FullOptions, parts: Split) -> int:
+    if not options.allow_in_process:
+        parts = _without_forgeable(parts)
     weights = check_export(options.export)
     with stoppable() as cancel, Display(err()) as display:
         _check_judging(options, phase_settings(options), display, cancel)

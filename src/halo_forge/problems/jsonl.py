@@ -41,7 +41,8 @@ from halo_forge.problems.fields import (
 )
 from halo_forge.problems.files import Record, Source
 from halo_forge.problems.ids import positional_id
-from halo_forge.problems.projects.keys import ProjectRecord, read_project
+from halo_forge.problems.projects.blanks import BlankRecord, with_blank
+from halo_forge.problems.projects.keys import ProjectRecord, named_tree, read_project
 from halo_forge.types import (
     Case,
     Checker,
@@ -64,7 +65,7 @@ DEFAULT_TOLERANCE = 1e-6
 MAX_TEMPERATURE = 10.0
 ID_KEYS = ("task_id", "problem_id", "question_id")  # what other tools call the id
 _QUESTION_KEYS = ("question", "problem", "problem_statement", "instruction")
-TEST_KEYS = ("tests", "cases", "expected_output", "command", "project")  # a problem has at most one of these
+TEST_KEYS = ("tests", "cases", "expected_output", "command", "project", "repo_function")  # at most one a problem
 
 Choice = TypeVar("Choice", bound=StrEnum)
 Stop = Annotated[Characters, Field(min_length=1)]  # whitespace alone is allowed, such as a newline
@@ -104,6 +105,7 @@ class ProblemRecord(StrictRecord):
     command: Text | None = None
     files: dict[str, Characters] | None = None
     project: ProjectRecord | None = None
+    repo_function: BlankRecord | None = None
     prompt_is_code: bool | None = None
     solution: Code | None = None
     time_limit: Annotated[float, Field(gt=0, le=MAX_TIME_S, allow_inf_nan=False)] | None = None
@@ -150,6 +152,8 @@ def to_problem(record: Record, source: Source) -> Problem:
         interactor=interactor,
     )
     try:
+        if fields.repo_function is not None:
+            return with_blank(problem, fields.repo_function, named_tree(fields.repo_function.tree, source))
         return problem if fields.project is None else read_project(problem, fields.project, source)
     except ValueError as error:
         raise source.bad(str(error), record) from None
@@ -163,7 +167,7 @@ def _language(fields: ProblemRecord, record: Record, source: Source) -> Language
             raise source.bad("the endings of 'project.editable' show no language; add 'language'", record)
         return named[0]
     if fields.language is None:
-        return Language.CPP if fields.tests is None else Language.PYTHON
+        return Language.CPP if fields.tests is None and fields.repo_function is None else Language.PYTHON
     language = NAMES.get(fields.language.strip().lower())
     if language is None:
         meant = closest(fields.language, NAMES)
@@ -212,7 +216,7 @@ _WITH_TOLERANCE = (Match.NUMERIC, Match.FLOATS, Match.FRACTIONS)
 _REQUIRED_KEYS = {
     "entry_point": ("tests", "command"),
     "framework": ("tests",),
-    "in_process": ("tests", "project"),
+    "in_process": ("tests", "project", "repo_function"),
     "checker": ("cases", "expected_output", "stdin"),
     "interactor": ("cases", "expected_output", "stdin"),
     "files": ("command",),
@@ -296,7 +300,7 @@ OTHER_NAMES = {
 }
 
 FORMAT = Format(
-    frozenset(ProblemRecord.model_fields),
+    frozenset({*ProblemRecord.model_fields, "date"}),  # `halo_forge.problems.selection` reads the date
     frozenset({"prompt"}).issubset,
     to_problem,
     tests=frozenset(TEST_KEYS),

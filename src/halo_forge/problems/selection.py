@@ -14,7 +14,8 @@ from datetime import UTC, date, datetime
 from halo_forge.errors import ProblemFileError, quote
 from halo_forge.problems.files import Record, Source
 
-DATE_KEYS = ("contest_date", "estimated_date", "contest_start")  # of LiveCodeBench, LeetCodeDataset and Codeforces
+# Of LiveCodeBench, LeetCodeDataset, Codeforces, and the sets that are made from a repository.
+DATE_KEYS = ("contest_date", "estimated_date", "contest_start", "date")
 
 
 @dataclass(frozen=True, slots=True)

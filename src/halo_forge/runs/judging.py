@@ -32,6 +32,7 @@ from halo_forge.verifiers.extract import program_digest
 from halo_forge.verifiers.interpreter import find_interpreter
 from halo_forge.verifiers.protocol import ProtocolVerifier
 from halo_forge.verifiers.registry import AUTO, CUSTOM, compiles_only, judges_by_program, open_verifier
+from halo_forge.verifiers.repository.origins import environment_of
 
 if TYPE_CHECKING:
     from halo_forge.cluster.dispatch import ClusterVerifier
@@ -115,8 +116,10 @@ def open_judging(
     default_limits = problems.limits if protocol is None else protocol.limits
     limits = settings.limits(default_limits)
     compile_flags = None if settings.compile_flags is None else tuple(settings.compile_flags)
-    environment = None if settings.python is None else str(settings.python)
+    environment = environment_of(problems.problems) if settings.python is None else str(settings.python)
     python = None if environment is None else find_interpreter(environment)
+    if settings.python is None and environment is not None:
+        listener(Note(f"note: judging in {environment}, with which the set was made; --python names another"))
     for line in problems.notes:
         listener(Note(f"note: {line}"))
     tier = named_tier(settings.sandbox)

@@ -303,8 +303,8 @@ def mount_arguments(command: Command, fds: Descriptors, *, trusted: bool = False
         yield from ("--size", str(size), "--perms", "1777", "--tmpfs", path)
     for directory in command.read_only:  # after the tmpfs, which would hide a toolchain below /tmp
         yield from _read_only(directory)
-    for path in command.hidden:
-        yield from _hide(path) if path.is_dir() else ("--ro-bind", os.devnull, str(path))
+    for hidden in command.hidden:
+        yield from _hide(hidden) if hidden.is_dir() else ("--ro-bind", os.devnull, str(hidden))
     for name, content in command.files.items():
         yield from ("--perms", "0555", "--file", str(fds.memory_file("file", content)), f"{WORKDIR}/{name}")
     yield from ("--remount-ro", "/dev", "--remount-ro", "/")

@@ -37,7 +37,7 @@ def feedback(problem: Problem, sample: Sample, verdict: Verdict, kind: Feedback 
         _OUTCOMES.get(verdict.outcome, "Your answer fails."),
         _CUT_OFF if sample.finish_reason is FinishReason.LENGTH else "",
         "" if verdict.outcome is Outcome.NO_CODE else _shortened(_BY_CHANCE.sub("", found), _MAX_ERRORS),
-        _AGAIN if problem.project is None else _EDIT_AGAIN,
+        _AGAIN if problem.project is None or problem.blank else _EDIT_AGAIN,
     )
     return "\n\n".join(filter(None, parts))
 

@@ -26,6 +26,7 @@ from halo_forge.verifiers.custom import CustomVerifier
 from halo_forge.verifiers.extract import as_answered
 from halo_forge.verifiers.project.verifier import ProjectVerifier
 from halo_forge.verifiers.python import PythonVerifier
+from halo_forge.verifiers.repository.verifier import RepositoryVerifier
 from halo_forge.verifiers.toolchain import CompiledLanguage, installed_tools
 
 
@@ -34,10 +35,17 @@ class AutoVerifier:
 
     name = "auto"
 
-    def __init__(self, custom: Verifier, projects: ProjectVerifier, by_language: Mapping[Language, Verifier]) -> None:
+    def __init__(
+        self,
+        custom: Verifier,
+        projects: ProjectVerifier,
+        functions: RepositoryVerifier,
+        by_language: Mapping[Language, Verifier],
+    ) -> None:
         """Combine verifiers; `custom` judges the problems that bring a command."""
         self._custom = custom
         self.projects = projects
+        self._functions = functions
         self.by_language = by_language
         self._prepared: set[Language] = set()
         self._preparing = threading.Lock()
@@ -57,6 +65,8 @@ class AutoVerifier:
         return versions
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        if problem.blank is not None:
+            return self._functions.verify(problem, sample)
         if problem.project is not None:
             return self.projects.verify(problem, sample)
         if (answered := as_answered(problem, sample)) is not problem:
@@ -144,7 +154,9 @@ def auto_verifier(context: JudgeContext) -> AutoVerifier:
     for name, specs in TOOLCHAINS.items():
         verifier = _toolchain(name, context)
         by_language = {**{spec.language: verifier for spec in specs}, **by_language}
-    return AutoVerifier(CustomVerifier(context, _tools), ProjectVerifier(context, _tools), by_language)
+    return AutoVerifier(
+        CustomVerifier(context, _tools), ProjectVerifier(context, _tools), RepositoryVerifier(context), by_language
+    )
 
 
 VERIFIERS: Mapping[str, Callable[[JudgeContext], Verifier]] = {

@@ -25,8 +25,9 @@ VISIBLE_INSIDE = Path("/usr")  # in the sandbox
 _PACKAGE = "inside"
 _MODULES = (
     "__init__", "batch", "candidate", "copies", "entry", "exceptions", "exiting", "in_process", "judging", "lending",
-    "names", "packages", "peer", "preload", "pytest_suite", "record", "remote", "serving", "source", "suite", "syntax",
-    "tables", "tester", "tools", "unittest_suite", "warmup", "wire",
+    "names", "outline", "packages", "peer", "preload", "pytest_suite", "record", "remote", "repository",
+    "repository_peers", "repository_tests", "serving", "source", "splicing", "suite", "syntax", "tables", "tester",
+    "tools", "unittest_suite", "warmup", "wire",
 )  # fmt: skip
 _PYTEST_PACKAGES = ("pytest", "_pytest", "py", "pluggy", "iniconfig", "packaging", "pygments")
 # Leave out most lexers of pygments, because test files are written in Python.

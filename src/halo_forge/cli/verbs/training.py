@@ -77,6 +77,9 @@ class RaftOptions:
     memory_limit: options.MemoryLimit = None
     compile_flags: options.CompileFlags = None
     python: options.Python = None
+    allow_in_process: Annotated[
+        bool, typer.Option("--allow-in-process", help="Also train on the problems that data from-repo has marked.")
+    ] = False
     workers: options.Workers = None
     cluster: options.Cluster = None
     hardware_metrics: options.HardwareMetrics = True

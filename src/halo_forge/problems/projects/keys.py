@@ -24,7 +24,7 @@ from halo_forge.project import Dependencies, Project, Tree, is_inside, matches
 from halo_forge.types import Problem
 
 _Texts = Annotated[list[Text], BeforeValidator(lambda value: [value] if isinstance(value, str) else value)]
-_TextOrPath = Annotated[Text, WrapValidator(lambda value, check: value if isinstance(value, Path) else check(value))]
+TextOrPath = Annotated[Text, WrapValidator(lambda value, check: value if isinstance(value, Path) else check(value))]
 
 
 class DependenciesRecord(BaseModel):
@@ -46,7 +46,7 @@ class ProjectRecord(BaseModel):
 
     editable: Annotated[_Texts, Field(min_length=1)]
     test: Text
-    tree: _TextOrPath | None = None
+    tree: TextOrPath | None = None
     files: dict[str, Characters] | None = None
     show: _Texts | None = None
     build: Text | None = None
@@ -68,7 +68,7 @@ def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Pro
         ValueError: it is invalid; the message says why and what to do.
     """
     project = Project(
-        tree=Tree() if fields.tree is None else _tree(fields.tree, source),
+        tree=Tree() if fields.tree is None else named_tree(fields.tree, source),
         editable=_plain(fields.editable),
         test=fields.test,
         build=fields.build,
@@ -101,7 +101,8 @@ def _plain(paths: list[str]) -> tuple[str, ...]:
     return tuple(path.removeprefix("./") for path in paths)
 
 
-def _tree(named: str | Path, source: Source) -> Tree:
+def named_tree(named: str | Path, source: Source) -> Tree:
+    """The tree that a record names, read once for a file. Raises ValueError if that is not allowed or fails."""
     if isinstance(named, Path):
         directory = Path(os.path.realpath(named))
     elif source.folder is None:

@@ -38,7 +38,12 @@ def whole_files(files: Mapping[str, str]) -> str:
 
 
 def _fenced(path: str, text: str) -> str:
+    language = NAMES.get(PurePosixPath(path).suffix.removeprefix("."))
+    return f"{path}\n{code_block(text, language or '')}"
+
+
+def code_block(text: str, language: str) -> str:
+    """Text between fences that are longer than any in it."""
     text = text.removeprefix("\ufeff").replace("\r\n", "\n").removesuffix("\n")
     fence = "`" * max([3, *(len(run) + 1 for run in re.findall("`{3,}", text))])
-    language = NAMES.get(PurePosixPath(path).suffix.removeprefix("."))
-    return f"{path}\n{fence}{language or ''}\n{text}\n{fence}"
+    return f"{fence}{language}\n{text}\n{fence}"

@@ -44,20 +44,30 @@ class Copies:
         """This process's class of that name, if it is shared."""
         return self._namespace[name] if name in self._names else None
 
+    def name_of(self, kind: type) -> str | None:
+        """The name under which a class is shared; ``None`` if it is not."""
+        return kind.__name__ if kind.__name__ in self._names and kind.__module__ == self._module else None
+
+    @staticmethod
+    def attributes(value: Any) -> dict[str, Any]:
+        """What is sent of an object."""
+        in_slots = {name: getattr(value, name) for name in _slots(type(value)) if hasattr(value, name)}
+        return {**getattr(value, "__dict__", {}), **in_slots}
+
     def refer(self, value: Any) -> list[Any] | None:
         """What stands for a shared class, a member of it, or an object of it; ``None`` for any other value."""
         is_class = issubclass(type(value), type)
         kind = value if is_class else type(value)
-        if kind.__name__ not in self._names or kind.__module__ != self._module:
+        if (name := self.name_of(kind)) is None:
             return None
         if is_class:
-            return [kind.__name__, None]
+            return [name, None]
         if issubclass(kind, Enum):
-            return [kind.__name__, [value.value]]
+            return [name, [value.value]]
         if id(value) not in self._numbers:
             self._add(self._step * (len(self._objects) + 1), value)
         self.unsent[self._numbers[id(value)]] = value
-        return [kind.__name__, self._numbers[id(value)]]
+        return [name, self._numbers[id(value)]]
 
     def resolve(self, name: str, which: Any) -> Any:
         """The value that `refer` has described. An object that is new gets its attributes from `receive`."""
@@ -78,8 +88,8 @@ class Copies:
         while self.unsent:
             number, value = self.unsent.popitem()
             if number not in states:
-                attributes = _attributes(value)
-                states[number] = [type(value).__name__, number, list(attributes), pack(list(attributes.values()))]
+                name, attributes = self.name_of(type(value)), self.attributes(value)
+                states[number] = [name, number, list(attributes), pack(list(attributes.values()))]
         return list(reversed(states.values()))  # parts first, which a set or a key of the whole may have to hash
 
     def receive(self, states: list[Any], unpack: Callable[[Any], Any]) -> dict[int, Any]:
@@ -102,11 +112,6 @@ def _slots(kind: type) -> list[str]:
     if not hasattr(kind, "__slots__"):
         return []
     return [name for base in kind.__mro__ for name, it in vars(base).items() if type(it) is MemberDescriptorType]
-
-
-def _attributes(value: Any) -> dict[str, Any]:
-    in_slots = {name: getattr(value, name) for name in _slots(type(value)) if hasattr(value, name)}
-    return {**getattr(value, "__dict__", {}), **in_slots}
 
 
 def _assign(value: Any, attributes: dict[str, Any]) -> None:

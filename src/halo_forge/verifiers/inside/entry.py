@@ -23,7 +23,7 @@ PROGRAMS = {
     "parse": "entry", "batch": "entry",
 }  # fmt: skip
 """The module of each program that a fork can run. Its function ``main`` runs the program."""
-_NEVER_FORKED = {"in-process": "in_process"}
+_NEVER_FORKED = {"in-process": "in_process", "repository": "repository"}
 _THREAD_STACK_BYTES = 8 * 1024 * 1024  # the usual default; otherwise each thread reserves the main thread's limit
 _loaded: dict[str, Callable[[list[str]], None]] = {}
 
@@ -34,6 +34,7 @@ def entry(name: str) -> Callable[[list[str]], None]:
     ``suite PAYLOAD_FD RESULT_FD``: see `judging`. ``compile PAYLOAD_FD RESULT_FD``: see `suite`. ``candidate READER_FD
     WRITER_FD``: see `candidate`. ``serve CONTROL_FD``: see `serving`. ``run RESULT_FD SOURCE PREAMBLE``,
     ``parse …`` and ``batch … PAYLOAD_FD``: see `main`. ``in-process PAYLOAD_FD RESULT_FD``: see `in_process`.
+    ``repository JOB PAYLOAD_FD RESULT_FD``: see `repository`.
     """
     if name not in _loaded:  # in forks all are found, because the zygote loads them first
         _thread.stack_size(_THREAD_STACK_BYTES)

@@ -27,8 +27,12 @@ _OPEN_CLASSES = frozenset({
 _MOCK = "unittest.mock"
 
 
-def is_allowed(operation: str, target: Any, args: list[Any]) -> bool:
-    """Whether a solution may have one of `remote.OPERATIONS` performed on an object of the tests."""
+def is_allowed(operation: str, target: Any, args: list[Any], *, is_own: bool) -> bool:
+    """Whether a solution may have one of `remote.OPERATIONS` performed on an object of the tests.
+
+    Args:
+        is_own: whether the tests define the object's class.
+    """
     if operation not in _ON_ATTRIBUTES:
         return True
     name, kind = args[0], type(target)
@@ -38,7 +42,7 @@ def is_allowed(operation: str, target: Any, args: list[Any]) -> bool:
         return not hasattr(kind, name) and not name.startswith(("assert", "method_calls"))
     if operation != "get" and callable(getattr(kind, name, None)):  # the tests may call this method afterwards
         return False
-    return kind.__module__ == TESTS_MODULE or any(map(_is_open, kind.__mro__))
+    return is_own or any(map(_is_open, kind.__mro__))
 
 
 def is_only_called(value: Any) -> bool:

@@ -120,12 +120,16 @@ class Tester(Peer):
 
     def perform(self, operation: str, target: Any, args: list[Any], kwargs: dict[str, Any]) -> Any:
         """See `Peer.perform`. No operation is allowed that could lead to a frame of the suite."""
-        if not is_allowed(operation, target, args):
+        if not is_allowed(operation, target, args, is_own=self.is_own_class(type(target))):
             if args[0] in _INSPECTION:
                 self.note("pass a function that the solution inspects")
             # functools.wraps ignores AttributeError
             raise AttributeError(f"a solution can't {operation} {args[0]!r} of a {type(target).__name__} of the tests")
         return super().perform(operation, target, args, kwargs)
+
+    def is_own_class(self, kind: type) -> bool:
+        """Whether the tests define a class."""
+        return kind.__module__ == TESTS_MODULE
 
     def class_of(self, remote: Remote) -> type:
         if self.is_collecting or self._is_stand_in(remote):  # frameworks ask this of every name of a test file

@@ -104,6 +104,10 @@ def _encode_pairs(value: dict[Any, Any], refer: Refer) -> list[Any]:
     return [_encode_all(keys, refer), _encode_all(values, refer)]
 
 
+def _encode_view(tag: str, value: Any, refer: Refer) -> Any:
+    return {tag: _encode_all(value, refer)}  # the tag is not the value's class, which differs for an OrderedDict
+
+
 def _encode_class(value: type, refer: Refer) -> Any:
     name = value.__name__
     return {"class": name} if getattr(builtins, name, None) is value else refer(value)
@@ -148,7 +152,7 @@ _ENCODERS: dict[type, Callable[[Any, Refer], Any]] = {
     collections.OrderedDict: lambda v, r: {"OrderedDict": _encode_pairs(v, r)},
     collections.defaultdict: lambda v, r: {"defaultdict": [encode(v.default_factory, r), _encode_pairs(v, r)]},
     collections.deque: lambda v, r: {"deque": [_encode_all(collections.deque.__iter__(v), r), v.maxlen]},
-    **{view: lambda v, r: {type(v).__name__: _encode_all(v, r)} for view in _DICT_VIEWS},
+    **{view: functools.partial(_encode_view, view.__name__) for view in _DICT_VIEWS},
 }
 
 _LAZY_ENCODERS: dict[str, Callable[[Any, Refer], Any]] = {

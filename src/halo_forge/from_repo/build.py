@@ -1,0 +1,208 @@
+"""Makes a set from a repository, from top to bottom."""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections import deque
+from collections.abc import Iterable, Mapping, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import closing
+from dataclasses import dataclass
+from datetime import date
+from pathlib import Path
+from typing import Protocol
+
+from halo_forge.errors import StoreError, UserError, quote_path
+from halo_forge.from_repo.files import Snapshot, import_roots, read_repository
+from halo_forge.from_repo.folder import TREE, Manifest, SetFolder
+from halo_forge.from_repo.history import History
+from halo_forge.from_repo.modules import Function, Module, functions_of, read_modules
+from halo_forge.from_repo.prompt import function_prompt
+from halo_forge.from_repo.screening import LeftOut, Reason, Screening
+from halo_forge.from_repo.survey import Survey, survey
+from halo_forge.problems.projects.blanks import BlankRecord, with_blank
+from halo_forge.problems.selection import Selection
+from halo_forge.runs.spec import JudgingSettings
+from halo_forge.sandbox.base import named_tier
+from halo_forge.sandbox.registry import open_sandbox
+from halo_forge.types import JSONObject, Language, Limits, Problem
+from halo_forge.verifiers.base import JudgeContext
+from halo_forge.verifiers.interpreter import find_interpreter
+from halo_forge.verifiers.repository.jobs import Checkout
+from halo_forge.verifiers.repository.origins import remember
+from halo_forge.verifiers.repository.verifier import parts_of
+
+_NAMED = 3  # paths in a note
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """What to make.
+
+    Attributes:
+        selection: how many problems, and from which day on.
+        tests: the files or directories of the tests to use; if empty, those that pytest finds.
+        fresh: whether to replace a set that is in `output`.
+    """
+
+    repository: Path
+    output: Path
+    settings: JudgingSettings
+    selection: Selection
+    tests: Sequence[str] = ()
+    fresh: bool = False
+
+
+class Progress(Protocol):
+    """Follows the work."""
+
+    def note(self, text: str) -> None:
+        """Something that the user should know."""
+
+    def show(self, what: str, done: int, total: int) -> None:
+        """How far a step is."""
+
+
+def make_set(request: Request, progress: Progress, cancel: threading.Event) -> tuple[SetFolder, int]:
+    """Make the set, or go on with it. Returns it, and the number of functions that the limit left untried.
+
+    Raises:
+        UserError: a mistake in the request, or a project whose tests don't run.
+        Cancelled: `cancel` was set. What was decided until then is stored.
+    """
+    root, output = (Path(os.path.realpath(path)) for path in (request.repository, request.output))
+    settings, since, typed = request.settings, request.selection.since, quote_path(str(request.repository))
+    if not root.is_dir():
+        raise UserError(f"{typed} is no directory; name the one in which you run pytest")
+    folder, history = SetFolder(request.output), History(root)
+    if root.is_relative_to(output):
+        raise UserError(f"-o {quote_path(str(request.output))} has the repository in it; name a new directory")
+    if since is not None and history.why_no_dates is not None:
+        raise UserError(f"--since needs the history of {typed}, but {history.why_no_dates}")
+    python = find_interpreter(str(settings.python))
+    snapshot = read_repository(root, history)
+    tree, tests = snapshot.tree, [_test_path(root, path) for path in request.tests]
+    inputs = {"files": tree.digest, "packages": python.packages, "--since": since and str(since), "--tests": tests}
+    earlier = None if request.fresh else folder.earlier_survey(inputs)
+    with closing(open_sandbox(unsafe=settings.unsafe, tier=named_tier(settings.sandbox), cancel=cancel)) as sandbox:
+        context = JudgeContext(sandbox, Limits(), python=python)
+        checkout = Checkout(context, python, tree, import_roots(root, tree, python), (root, output))
+        modules = read_modules(checkout)
+        functions = functions_of(modules)
+        if not any(function.definition.summary for function in functions):
+            raise UserError(f"{typed} has no Python function with a docstring and a body, outside of its tests")
+        for line in (*filter(None, [sandbox.notice]), *_notes(snapshot)):
+            progress.note(line)
+        found = earlier or survey(checkout, functions, tests, lambda done, total: progress.show("tests", done, total))
+        for line in found.notes:
+            progress.note(line)
+        with folder.opened(Manifest(inputs=inputs, survey=found), tree, is_new=earlier is None):
+            if earlier is not None:
+                progress.note(f"going on with the set in {request.output}; --fresh makes it again")
+            try:
+                remember(tree, Path(os.path.abspath(str(settings.python))), (root, output))
+            except (OSError, StoreError):
+                progress.note("the cache can't be written, so runs of this set need --python again")
+            shown = {path: module for path, module in modules.items() if path not in found.of_tests}
+            maker = _Maker(checkout, shown, found, history, since, ".".join(python.version.split(".")[:2]))
+            decided = folder.problems.keys() | folder.left_out.keys()
+            waiting = [one for one in functions if one.id not in decided and one.module.path in shown]
+            return folder, _fill(folder, maker, waiting, request, progress)
+
+
+def _test_path(root: Path, typed: str) -> str:
+    """The path in the repository, of one that is relative to it or to the working directory."""
+    for path in (Path(os.path.realpath(root / typed)), Path(os.path.realpath(typed))):
+        if path.is_relative_to(root) and path.exists():
+            return f"./{path.relative_to(root)}"
+    raise UserError(f"--tests {quote_path(typed)} is not in the repository; name a file or a directory of it")
+
+
+def _notes(snapshot: Snapshot) -> Iterable[str]:
+    groups = {"files that git does not track are in the set": snapshot.untracked}
+    groups |= {f"files that {why} are not in the set": paths for why, paths in snapshot.withheld.items()}
+    for what, paths in groups.items():
+        if paths:
+            more = f" and {len(paths) - _NAMED} more" if len(paths) > _NAMED else ""
+            yield f"{what}: {', '.join(map(quote_path, paths[:_NAMED]))}{more}"
+
+
+@dataclass(frozen=True, slots=True)
+class _Maker:
+    """Makes the problem of a function."""
+
+    checkout: Checkout
+    modules: Mapping[str, Module]
+    survey: Survey
+    history: History
+    since: date | None
+    python: str
+
+    def unfit(self, function: Function) -> LeftOut | None:
+        """Why a function is no problem, as far as that is clear without running it."""
+        if not function.definition.summary:
+            return LeftOut(id=function.id, reason=Reason.UNDOCUMENTED)
+        if not function.body:
+            return LeftOut(id=function.id, reason=Reason.ONE_LINE)
+        if function.id not in self.survey.tests:
+            return LeftOut(id=function.id, reason=Reason.UNTESTED)
+        if self.since is not None and ((day := self._written(function)) is None or day < self.since):
+            return LeftOut(id=function.id, reason=Reason.OLDER, detail=str(day or "git does not know its date"))
+        return None
+
+    def make(self, function: Function, screening: Screening) -> JSONObject | LeftOut:
+        """The record of the function's problem, or why it has none."""
+        path, place = function.module.path, function.definition
+        blank = BlankRecord(
+            tree=TREE,
+            path=path,
+            name=place.name,
+            line=place.line,
+            body=[place.docstring + 1, place.last],
+            roots=list(self.checkout.roots),
+            tests=self.survey.tests[function.id],
+        )
+        problem = with_blank(Problem(function.id, "", Language.PYTHON), blank, self.checkout.tree)
+        screened = screening.screen(problem, "\n".join(function.body))
+        if isinstance(screened, LeftOut):
+            return screened
+        day = self._written(function)
+        return {
+            "id": function.id,
+            "category": function.module.name,
+            "concept": path,  # a prompt shows the other functions of its file, so a split must not separate them
+            **({} if day is None else {"date": str(day)}),
+            "in_process": screened.in_process,
+            "time_limit": screened.limits.cpu_s,
+            "prompt": function_prompt(function, self.modules, self.python),
+            "repo_function": {**blank.model_dump(), "tests": parts_of(screened)[0].expected_tests},
+        }
+
+    def _written(self, function: Function) -> date | None:
+        return self.history.written(function.module.path, function.definition.docstring + 1, function.body)
+
+
+def _fill(folder: SetFolder, maker: _Maker, functions: Sequence[Function], request: Request, progress: Progress) -> int:
+    """Decide functions in their order until the limit is reached. Returns how many are left."""
+    waiting = deque[Function]()
+    for function in functions:
+        if (left_out := maker.unfit(function)) is None:
+            waiting.append(function)
+        else:
+            folder.add(left_out)
+    limit = len(folder.problems) + len(waiting) if request.selection.limit is None else request.selection.limit
+    screening, workers = Screening(maker.checkout), request.settings.worker_count
+    running = deque[Future[JSONObject | LeftOut]]()
+    pool = ThreadPoolExecutor(workers, "screening")
+    try:
+        while True:  # results are stored in order, so that the set does not depend on the number of workers
+            while waiting and len(running) < min(4 * workers, limit - len(folder.problems)):
+                running.append(pool.submit(maker.make, waiting.popleft(), screening))
+            if not running:
+                return len(waiting)
+            kept = len(folder.problems)
+            progress.show("problems", kept, min(limit, kept + len(running) + len(waiting)))
+            folder.add(running.popleft().result())
+    finally:
+        pool.shutdown(cancel_futures=True)

@@ -1,0 +1,124 @@
+"""The folder of a set: the tree once, the problems, the functions that were left out, and what it was made from.
+
+Each function is appended when it is decided, so the folder is always a set that works, and making it can go on.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from pathlib import Path
+
+from pydantic import BaseModel, ValidationError
+
+from halo_forge.errors import StoreError, quote_path
+from halo_forge.from_repo.screening import LeftOut
+from halo_forge.from_repo.survey import Survey
+from halo_forge.problems.projects.tree import read_tree
+from halo_forge.problems.registry import SET_FILE
+from halo_forge.project import Tree
+from halo_forge.store.files import Appender, lock, repair_tail, store_errors, unlock
+from halo_forge.types import JSONObject
+from halo_forge.verifiers.repository.originals import MANIFEST
+
+TREE = "tree"
+LEFT_OUT_FILE = "left-out.jsonl"
+
+
+class Manifest(BaseModel):
+    """What a set was made from. It has no path of the machine.
+
+    Attributes:
+        inputs: what decides the problems, by the name that a message gives it.
+    """
+
+    inputs: JSONObject
+    survey: Survey
+
+
+class SetFolder:
+    """A folder that is new, empty, or has a set from a repository.
+
+    Attributes:
+        problems: whether each problem in it is marked ``in_process``, by id.
+        left_out: the other functions that are decided, by id.
+    """
+
+    def __init__(self, path: Path) -> None:
+        """Raises StoreError if something else is there."""
+        self.path = path
+        self.problems: dict[str, bool] = {}
+        self.left_out: dict[str, LeftOut] = {}
+        self._appenders = {name: Appender(path / name) for name in (SET_FILE, LEFT_OUT_FILE)}
+        with store_errors(path):
+            if os.path.lexists(path) and not (path / MANIFEST).is_file() and (not path.is_dir() or any(path.iterdir())):
+                raise StoreError(f"{quote_path(str(path))} exists, and is no set from a repository; choose another -o")
+
+    def earlier_survey(self, inputs: JSONObject) -> Survey | None:
+        """The survey of the set that is here, if there is one.
+
+        Raises:
+            StoreError: it was made from something else.
+        """
+        advice = "choose another -o, or replace it with --fresh"
+        try:
+            manifest = Manifest.model_validate_json((self.path / MANIFEST).read_bytes())
+        except FileNotFoundError:
+            return None
+        except (OSError, ValidationError):
+            raise StoreError(f"{quote_path(str(self.path / MANIFEST))} cannot be read; {advice}") from None
+        if differing := [name for name, value in inputs.items() if manifest.inputs.get(name) != value]:
+            raise StoreError(f"the set in {quote_path(str(self.path))} was made with other {differing[0]}; {advice}")
+        return manifest.survey
+
+    @contextmanager
+    def opened(self, manifest: Manifest, tree: Tree, *, is_new: bool) -> Iterator[None]:
+        """Begin the set, or go on with it. No other process can write it until the context ends."""
+        with ExitStack() as stack:
+            with store_errors(self.path):
+                self.path.mkdir(parents=True, exist_ok=True)
+                stack.callback(unlock, lock(self.path / MANIFEST))
+                if is_new:
+                    for name in self._appenders:
+                        (self.path / name).unlink(missing_ok=True)
+                    (self.path / MANIFEST).write_bytes(manifest.model_dump_json().encode())  # in place, for the lock
+                self._write_tree(tree)
+                self._read()
+            for appender in self._appenders.values():
+                stack.enter_context(closing(appender))
+            yield
+
+    def add(self, decided: JSONObject | LeftOut) -> None:
+        """Append the record of a problem, or a function that is left out."""
+        if isinstance(decided, LeftOut):
+            self._appenders[LEFT_OUT_FILE].append(json.dumps(decided.model_dump()).encode() + b"\n")
+            self.left_out[decided.id] = decided
+        else:
+            self._appenders[SET_FILE].append(json.dumps(decided).encode() + b"\n")
+            self.problems[decided["id"]] = decided["in_process"]
+
+    def _write_tree(self, tree: Tree) -> None:
+        directory = self.path / TREE
+        with suppress(ValueError):  # it is missing
+            if read_tree(directory).digest == tree.digest:
+                return
+            shutil.rmtree(directory)
+        for path, content in tree.files.items():
+            (directory / path).parent.mkdir(parents=True, exist_ok=True)
+            (directory / path).write_bytes(content)
+            (directory / path).chmod(0o755 if path in tree.executable else 0o644)
+
+    def _read(self) -> None:
+        try:
+            self.problems = {record["id"]: bool(record.get("in_process")) for record in self._records(SET_FILE)}
+            self.left_out = {record["id"]: LeftOut(**record) for record in self._records(LEFT_OUT_FILE)}
+        except (ValueError, LookupError, TypeError):
+            raise StoreError(f"a line in {quote_path(str(self.path))} is damaged; make it again with --fresh") from None
+
+    def _records(self, name: str) -> list[JSONObject]:
+        file = self.path / name
+        repair_tail(file, json.loads)
+        return [json.loads(line) for line in file.read_bytes().splitlines() if line.strip()] if file.exists() else []

@@ -1,0 +1,63 @@
+"""What git says about a repository: which files it knows, and when lines were written."""
+
+from __future__ import annotations
+
+import functools
+import re
+import subprocess
+from collections.abc import Sequence
+from datetime import UTC, date, datetime
+from pathlib import Path
+
+_BLAME = re.compile(rb"^author-time (-?\d+)$", re.MULTILINE)
+_FEWEST_LETTERS = 12  # a line with fewer, such as ``else:``, outlives a rewrite by chance
+
+
+class History:
+    """The history of a directory, which may have none.
+
+    Attributes:
+        tracked: the paths of the files that git tracks; empty if there is no history.
+        untracked: those of the files that are neither tracked nor ignored.
+        why_no_dates: why lines can't be dated, with what to do; ``None`` if they can.
+    """
+
+    def __init__(self, root: Path) -> None:
+        self._root = root
+        self.tracked = self._listed("--recurse-submodules")
+        self.untracked = self._listed("--others", "--exclude-standard")
+        self.why_no_dates = None
+        if not self.tracked:
+            self.why_no_dates = "git tracks no file there; name a clone, or leave --since out"
+        elif self._git("rev-parse", "--is-shallow-repository").strip() == b"true":
+            self.why_no_dates = "it is a shallow clone, in which old lines look new; run git fetch --unshallow there"
+        self._times = functools.cache(self._blame)
+
+    def written(self, path: str, first: int, lines: Sequence[str]) -> date | None:
+        """The day of the oldest of these lines, which begin at line `first`; ``None`` if it is not known.
+
+        A line keeps its day when it is moved or indented. One that is not committed is of today.
+        """
+        if self.why_no_dates is not None:
+            return None
+        if path not in self.tracked:
+            return datetime.now(UTC).date() if path in self.untracked else None
+        dated = list(zip(self._times(path)[first - 1 :], lines, strict=False))
+        telling = [time for time, line in dated if sum(map(str.isalnum, line)) >= _FEWEST_LETTERS]
+        oldest = min(telling or [time for time, line in dated if line.strip()], default=None)
+        return None if oldest is None else datetime.fromtimestamp(oldest, UTC).date()
+
+    def _blame(self, path: str) -> list[int]:
+        output = self._git("blame", "--line-porcelain", "--no-textconv", "-w", "-M", "-C", "--", path)
+        return list(map(int, _BLAME.findall(output)))
+
+    def _listed(self, *options: str) -> frozenset[str]:
+        return frozenset(self._git("ls-files", "-z", *options).decode(errors="surrogateescape").split("\0")[:-1])
+
+    def _git(self, *arguments: str) -> bytes:
+        """The output of git; empty if it fails or is missing. It writes nothing and starts no file monitor."""
+        command = ["git", "--no-optional-locks", "-c", "core.fsmonitor=", "-C", str(self._root), *arguments]
+        try:
+            return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=True).stdout
+        except (OSError, subprocess.CalledProcessError):
+            return b""

@@ -1,0 +1,107 @@
+"""Decides whether a problem is sound: its original passes twice, and answers that solve nothing fail.
+
+It also decides whether the tests can run in another process than the answer, and how much time they get.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from enum import StrEnum
+
+from pydantic import BaseModel
+
+from halo_forge.problems.projects.blanks import PLACEHOLDER
+from halo_forge.project import Project
+from halo_forge.types import LimitOverrides, Problem, Sample, Verdict
+from halo_forge.verifiers.base import VerdictBuilder
+from halo_forge.verifiers.repository.jobs import Checkout
+from halo_forge.verifiers.repository.verifier import Trial, parts_of, run_tests
+
+_SCREENING_CPU_S = 30.0
+_TIME_FACTOR, _TIME_STEP_S = 5, 10  # a problem's limit is so many times what its original takes, in whole steps
+_SHORTEST_BODY = 60  # characters without white space; a shorter one is elsewhere by chance
+_ANY_OBJECT = """\
+    class Anything:
+        __hash__ = object.__hash__
+
+        def __eq__(self, other):
+            return True
+
+    return Anything()
+"""
+
+
+class Reason(StrEnum):
+    """Why a function is no problem."""
+
+    UNDOCUMENTED = "no docstring"
+    ONE_LINE = "written on one line"
+    OLDER = "older than --since"
+    UNTESTED = "no passing test runs it"
+    COPIED = "its body has a copy"
+    ORIGINAL_FAILS = "the original fails"
+    FLAKY = "the original is flaky"
+    WEAK_TESTS = "its tests pass a wrong answer"
+
+
+class LeftOut(BaseModel):
+    """A function that is no problem: a line of the file beside the problems."""
+
+    id: str
+    reason: Reason
+    detail: str = ""
+
+
+class Screening:
+    """Screens the problems of one tree. Safe to use from several threads at once."""
+
+    def __init__(self, checkout: Checkout) -> None:
+        self._checkout = checkout
+        self._squeezed = {path: _squeezed(content) for path, content in checkout.tree.files.items()}
+
+    def screen(self, problem: Problem, body: str) -> Problem | LeftOut:
+        """The problem with the tests, the processes and the time limit that suit it, or why it is unsound."""
+        project, blank = parts_of(problem)
+        if (copy := self._copy_of(body, project)) is not None:
+            return LeftOut(id=problem.id, reason=Reason.COPIED, detail=copy)
+        trial = self._original(replace(problem, limits=LimitOverrides(_SCREENING_CPU_S)))
+        failures = trial.failures()
+        passed = tuple(test for test in project.expected_tests if test not in failures)
+        if passed and failures:  # those need tests that ran before them
+            trial = self._original(replace(trial.problem, project=replace(project, expected_tests=passed)))
+        if not (verdict := _verdict(trial)).passed:
+            return LeftOut(id=problem.id, reason=Reason.ORIGINAL_FAILS, detail=verdict.detail)
+        limit_s = _TIME_STEP_S * max(1, math.ceil(_TIME_FACTOR * trial.cpu_s / _TIME_STEP_S))
+        problem = replace(trial.problem, limits=LimitOverrides(limit_s), stop_at_first_failure=True)
+        if not (verdict := _verdict(run_tests(self._checkout, problem, blank.original))).passed:
+            return LeftOut(id=problem.id, reason=Reason.FLAKY, detail=verdict.detail)
+        wrong = {"the blank": f"    {PLACEHOLDER}", "return None": "    return None"}
+        if not problem.in_process:  # in one process, no test stands up to it
+            wrong["return any object"] = _ANY_OBJECT
+        for name, code in wrong.items():
+            if _verdict(run_tests(self._checkout, problem, code)).passed:
+                return LeftOut(id=problem.id, reason=Reason.WEAK_TESTS, detail=name)
+        return problem
+
+    def _original(self, problem: Problem) -> Trial:
+        """The run of the original in two processes if it passes there, and otherwise in one."""
+        code = parts_of(problem)[1].original
+        trial = run_tests(self._checkout, replace(problem, in_process=False, stop_at_first_failure=True), code)
+        if _verdict(trial).passed:
+            return trial
+        return run_tests(self._checkout, replace(problem, in_process=True, stop_at_first_failure=False), code)
+
+    def _copy_of(self, body: str, project: Project) -> str | None:
+        """The path of a file in which an answer could read the body."""
+        wanted = _squeezed(body.encode())
+        files = self._squeezed | {path: _squeezed(text.encode()) for path, text in project.files.items()}
+        return next((path for path, text in files.items() if len(wanted) >= _SHORTEST_BODY and wanted in text), None)
+
+
+def _squeezed(text: bytes) -> bytes:
+    return text.translate(None, b" \t\r\n")
+
+
+def _verdict(trial: Trial) -> Verdict:
+    return trial.verdict(VerdictBuilder(Sample(trial.problem.id, 0, "")))

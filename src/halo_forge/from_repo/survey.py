@@ -1,0 +1,142 @@
+"""Runs a project's tests once in the sandbox, and chooses for each function some of the passing tests that run it."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections import Counter, defaultdict
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import replace
+
+from pydantic import BaseModel
+
+from halo_forge.errors import UserError, pluralise, quote_path
+from halo_forge.from_repo.modules import Function
+from halo_forge.sandbox.base import Command
+from halo_forge.types import Execution, JSONObject
+from halo_forge.verifiers.base import failure
+from halo_forge.verifiers.repository.jobs import Checkout, Report
+
+MAX_TESTS = 200  # of one problem
+MAX_TEST_FILES = 10
+MAX_TESTS_S = 10.0
+_SUITE_CPU_S = 3600.0
+_SUITE_MEMORY_MB = 4096
+_LONGEST_REASON = 300  # characters
+
+
+class Survey(BaseModel):
+    """What the run has shown.
+
+    Attributes:
+        tests: the chosen tests, by the id of each function that has any.
+        of_tests: the paths of the files that define tests, whatever their names.
+        notes: what the user should know about the run.
+    """
+
+    tests: dict[str, list[str]]
+    of_tests: list[str]
+    notes: list[str]
+
+
+def survey(
+    checkout: Checkout, functions: Sequence[Function], paths: Sequence[str], show: Callable[[int, int], None]
+) -> Survey:
+    """Run the tests in `paths`, or all. `show` gets the number of tests that have ended, and of all.
+
+    Raises:
+        UserError: no test passes.
+    """
+    places = [(one.module.path, one.definition.first, one.definition.name.rpartition(".")[2]) for one in functions]
+    limits = checkout.limits(_SUITE_CPU_S, _SUITE_MEMORY_MB)
+    execution, text = _run(checkout, checkout.command("survey", limits, functions=places, paths=paths), show)
+    report = Report.of(execution, text)
+    ended, total = report.having("test"), report.value("collected")
+    passed = [test for test in ended if test["failure"] is None]
+    if not passed:
+        raise UserError(_why_none_passes(report, execution))
+    notes = [f"{len(passed)} of {pluralise(total, 'test')} passed in the sandbox; problems use only those"]
+    if uncollected := report.having("uncollected"):
+        example = f"{uncollected[0]['uncollected']}: {_reason(uncollected[0]['detail'])}"
+        notes.append(f"{pluralise(len(uncollected), 'file')} of tests can't be imported, such as {example}")
+    if len(ended) < total:
+        why = (failure(execution, limits) or (None, "exit status 0"))[1].partition("\n")[0]
+        notes.append(f"pytest ended after the test {ended[-1]['test']} ({why}); --tests chooses others")
+    running = defaultdict(list)
+    for test in passed:
+        for number in test["functions"]:
+            running[number].append(test)
+    return Survey(
+        tests={one.id: chosen for number, one in enumerate(functions) if (chosen := _chosen(one, running[number]))},
+        of_tests=sorted({_file(test) for test in ended if test["is_function"]}),
+        notes=notes,
+    )
+
+
+def _run(checkout: Checkout, command: Command, show: Callable[[int, int], None]) -> tuple[Execution, bytes]:
+    """Run a command, and follow the report on its standard output."""
+    reader, writer = os.pipe()
+
+    def run() -> Execution:
+        try:
+            with open(os.devnull, "rb") as nothing:
+                return checkout.context.run(replace(command, streams=(nothing.fileno(), writer)))
+        finally:
+            os.close(writer)
+
+    lines, total, ended = [], 0, 0
+    with ThreadPoolExecutor(1, "survey") as thread, open(reader, "rb") as output:
+        execution = thread.submit(run)
+        for line in output:
+            lines.append(line)
+            with suppress(ValueError):  # it was killed while it wrote
+                found = json.loads(line)
+                total, ended = found.get("collected", total), ended + ("test" in found)
+                show(ended, total)
+        return execution.result(), b"".join(lines)
+
+
+def _why_none_passes(report: Report, execution: Execution) -> str:
+    advice = "check that the project's tests pass in the environment of --python"
+    if uncollected := report.having("uncollected"):
+        file, why = quote_path(uncollected[0]["uncollected"]), _reason(uncollected[0]["detail"])
+        return f"{file} can't be imported: {why}; {advice}"
+    if report.value("collected") is None:
+        return f"pytest does not start: {_reason(execution.stderr.decode(errors='replace'))}; {advice}"
+    if report.value("collected") == 0:
+        return "pytest finds no tests; name the directory in which you run pytest"
+    first = next(iter(report.having("test")), {"test": "the first", "failure": "it ends pytest"})
+    return f"no test passes in the sandbox, which has no network: {first['test']}: {_reason(first['failure'])}"
+
+
+def _reason(output: str) -> str:
+    """The line of pytest's output that names an error."""
+    lines = [line for line in output.splitlines() if line.strip()]
+    telling = [line for line in lines if line.startswith(("E ", "ERROR")) or "error: " in line]
+    return (telling or lines or ["no message"])[-1].removeprefix("E ").strip()[:_LONGEST_REASON]
+
+
+def _chosen(function: Function, tests: Sequence[JSONObject]) -> list[str]:
+    """The tests that are most about a function, within the limits, in the order in which they ran.
+
+    Those that are named after it come first, then those that run few other functions. A test with many parameters does
+    not crowd out the others. The doctests of its own file are left out, because the prompt shows them.
+    """
+    name, seen, ranks = function.definition.name.rpartition(".")[2].strip("_").lower(), Counter[str](), {}
+    for at, test in enumerate(tests):
+        if _file(test) != function.module.path:
+            bare = test["test"].partition("[")[0]
+            seen[bare] += 1
+            ranks[at] = (name not in bare.partition("::")[2].lower(), seen[bare], len(test["functions"]))
+    chosen, files, seconds = list[int](), set[str](), 0.0
+    for at in sorted(ranks, key=ranks.__getitem__):
+        more_files, more_seconds = files | {_file(tests[at])}, seconds + tests[at]["seconds"]
+        if len(chosen) < MAX_TESTS and len(more_files) <= MAX_TEST_FILES and more_seconds <= MAX_TESTS_S:
+            chosen, files, seconds = [*chosen, at], more_files, more_seconds
+    return [tests[at]["test"] for at in sorted(chosen)]
+
+
+def _file(test: JSONObject) -> str:
+    return str(test["test"]).partition("::")[0]

@@ -1,0 +1,83 @@
+"""Reads the key ``repo_function``, which ``data from-repo`` writes: a function of a tree that has lost its body.
+
+The tree is stored with every body. The problem has the function's file without it, and only that enters the sandbox.
+"""
+
+from __future__ import annotations
+
+import io
+import re
+import tokenize
+from dataclasses import replace
+from typing import Annotated
+
+from pydantic import BaseModel, ConfigDict, Field
+
+from halo_forge.errors import quote
+from halo_forge.problems.fields import Text
+from halo_forge.problems.projects.keys import TextOrPath
+from halo_forge.problems.projects.prompt import code_block
+from halo_forge.project import Project, Tree, is_inside
+from halo_forge.types import Blank, Problem
+
+PLACEHOLDER = "raise NotImplementedError  # write this body"
+
+
+class BlankRecord(BaseModel):
+    """The function and its tests (docs/from-repo.md). Lines count from 1."""
+
+    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
+
+    tree: TextOrPath
+    path: Text
+    name: Text
+    line: int
+    body: Annotated[list[int], Field(min_length=2, max_length=2)]
+    roots: list[Text]
+    tests: Annotated[list[Text], Field(min_length=1)]
+
+
+def with_blank(problem: Problem, fields: BlankRecord, tree: Tree) -> Problem:
+    """The problem with the project that the key describes. Its reference solution is the original function.
+
+    Raises:
+        ValueError: the tree has no such function; the message says what to do.
+    """
+    lines = source_lines(tree.files.get(fields.path, b""))
+    first, last = fields.body
+    name = re.escape(fields.name.rpartition(".")[2])
+    if not 0 < fields.line < first <= last <= len(lines) or not re.search(rf"\bdef\s+{name}\b", lines[fields.line - 1]):
+        where = f"line {fields.line} of {quote(fields.path)}"
+        raise ValueError(f"{quote(fields.name)} is not in {where}; if the tree was changed, make the set again")
+    if not all(root == "." or is_inside(root) for root in fields.roots):
+        raise ValueError("'repo_function.roots' has a path that is not inside the tree; write one like src")
+    blanked = [*lines[: first - 1], placeholder_for(lines[first - 1 : last]), *lines[last:]]
+    original = "\n".join(lines[fields.line - 1 : last]) + "\n"
+    project = Project(
+        tree=tree,
+        editable=(fields.path,),
+        test="",
+        files={fields.path: "\n".join(blanked)},
+        expected_tests=tuple(dict.fromkeys(fields.tests)),
+    )
+    blank = Blank(fields.name, fields.line, tuple(fields.roots), original)
+    return replace(problem, project=project, blank=blank, solution=problem.solution or code_block(original, "python"))
+
+
+def source_lines(source: bytes) -> list[str]:
+    """The lines of a Python file as Python counts them, whatever its encoding and line ends.
+
+    Raises:
+        ValueError: it is not in the encoding that it declares.
+    """
+    try:
+        encoding, _ = tokenize.detect_encoding(io.BytesIO(source).readline)
+        return re.split(r"\r\n|\r|\n", source.decode(encoding))
+    except (SyntaxError, LookupError) as error:
+        raise ValueError(f"a Python file can't be read: {error}") from None
+
+
+def placeholder_for(body: list[str]) -> str:
+    """`PLACEHOLDER` at the indentation of a body."""
+    code = next((line for line in body if line.strip() and not line.lstrip().startswith("#")), "")
+    return code.removesuffix(code.lstrip()) + PLACEHOLDER

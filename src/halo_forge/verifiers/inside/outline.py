@@ -1,0 +1,77 @@
+"""Lists the definitions and imports of a source file, with their lines. Nothing of it is executed.
+
+This runs in the sandbox because only the project's own Python is sure to know the project's syntax.
+"""
+
+from __future__ import annotations
+
+import ast
+
+TYPE_CHECKING = False  # importing typing takes longer than everything this module does
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from typing import Any
+
+FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
+_LONGEST_SUMMARY = 300  # characters
+
+
+def outline(source: str) -> dict[str, Any]:
+    """The fields of `halo_forge.from_repo.modules.Module`."""
+    module = ast.parse(source)
+    imports = []
+    for node in ast.walk(module):
+        if isinstance(node, ast.ImportFrom):
+            imports += [["." * node.level + (node.module or ""), alias.name, node.lineno] for alias in node.names]
+        elif isinstance(node, ast.Import):
+            imports += [[alias.name, None, node.lineno] for alias in node.names]
+    return {"definitions": list(_definitions(module.body, "", source.split("\n"))), "imports": imports}
+
+
+def _definitions(statements: list[ast.stmt], prefix: str, lines: list[str]) -> Iterator[dict[str, Any]]:
+    for node in statements:
+        first, last = _first_line(node), _last_line(node, lines)
+        place = {"first": first, "line": node.lineno, "header": last, "docstring": last, "last": last}
+        if isinstance(node, (ast.Assign, ast.AnnAssign)):
+            target = node.targets[0] if isinstance(node, ast.Assign) else node.target
+            if isinstance(target, ast.Name):
+                yield {"name": prefix + target.id, "kind": "variable", "summary": "", **place}
+        elif isinstance(node, (*FUNCTIONS, ast.ClassDef)):
+            code = node.body[1:] if ast.get_docstring(node) is not None else node.body
+            if _begins_line(node.body[0], lines):
+                place["header"] = place["docstring"] = _first_line(node.body[0]) - 1
+                if ast.get_docstring(node):
+                    place["docstring"] = (node.body[0].end_lineno or last) if code else last
+                if code and not _begins_line(code[0], lines):
+                    place["docstring"] = last
+            kind = "class" if isinstance(node, ast.ClassDef) else "stub" if all(map(_is_empty, code)) else "function"
+            summary = " ".join((ast.get_docstring(node) or "").strip().partition("\n\n")[0].split())[:_LONGEST_SUMMARY]
+            yield {"name": prefix + node.name, "kind": kind, "summary": summary, **place}
+            if kind == "class":
+                yield from _definitions(node.body, f"{prefix}{node.name}.", lines)
+
+
+def _first_line(node: ast.stmt) -> int:
+    return min([node.lineno, *(int(part.lineno) for part in getattr(node, "decorator_list", ()))])
+
+
+def _last_line(node: ast.stmt, lines: list[str]) -> int:
+    """The last line of a statement, or of the comments that end its body."""
+    last = node.end_lineno or node.lineno
+    for number in range(last, len(lines)):
+        text = lines[number].lstrip()
+        if text.startswith("#") and len(lines[number]) - len(text) > node.col_offset:
+            last = number + 1
+        elif text:
+            break
+    return last
+
+
+def _begins_line(node: ast.stmt, lines: list[str]) -> bool:
+    return not lines[node.lineno - 1][: node.col_offset].strip()
+
+
+def _is_empty(node: ast.stmt) -> bool:
+    if isinstance(node, ast.Raise):
+        return "NotImplemented" in ast.dump(node)
+    return isinstance(node, ast.Pass) or (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant))

@@ -1,0 +1,149 @@
+"""The program for problems from a repository: unpacks the project, and does one job on it.
+
+The payload is a line of JSON and a tar file. The report has one JSON object a line, written at once.
+
+- ``outline`` lists the definitions in the project's files (`outline`).
+- ``survey`` runs all tests, and finds which functions each one runs. It reports on standard output, to show progress.
+- ``tests`` and ``answer`` are the two sides of a judgement, in two sandboxes, whose standard streams are crossed
+  (`repository_peers`). The first has the tests and not the answer, the second the answer and not the tests.
+- ``both`` runs the tests on the answer in one process. The answer can then read the tests and forge the report.
+"""
+
+from __future__ import annotations
+
+import ast
+import builtins
+import json
+import os
+import subprocess
+import sys
+import traceback
+
+from .exceptions import MAX_DETAIL_CHARS
+from .outline import outline
+from .peer import OtherSideGone
+from .repository_peers import Answerer, ProjectCopies, ProjectTester
+from .splicing import NoFunction, splice
+
+TYPE_CHECKING = False  # importing typing takes longer than everything this module does
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from types import ModuleType
+    from typing import Any
+
+    Write = Callable[..., None]
+
+DIRECTORY = "project"
+_DECORATOR = "__halo_forge__"
+_UNPARSABLE = (SyntaxError, ValueError, RecursionError, MemoryError, OverflowError)
+
+
+def main(words: list[str]) -> None:
+    """``repository JOB PAYLOAD_FD RESULT_FD``."""
+    job, result_fd = words[1], int(words[3])
+    with open(int(words[2]), "rb") as file:
+        payload, archive = json.loads(file.readline()), file.read()
+    streams = os.dup(0), os.dup(1)
+    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+    os.dup2(2, 1)
+    os.set_inheritable(result_fd, False)
+    write = _writer(streams[1] if job == "survey" else result_fd)
+    if job == "outline":
+        _outline(payload["sources"], write)
+        return
+    os.mkdir(DIRECTORY)
+    subprocess.run(["tar", "-xof", "-", "-C", DIRECTORY], input=archive, check=True)
+    sys.modules[str(__package__)].__path__[:] = map(os.path.abspath, sys.modules[str(__package__)].__path__)
+    os.chdir(DIRECTORY)
+    sys.path[:0] = roots = [os.path.abspath(root) for root in payload["roots"]]
+    os.environ["PYTHONPATH"] = os.pathsep.join(roots)  # for programs that the tests start
+    write(started=True)
+    if job == "survey":
+        plugins = _plugins()
+        write(status=plugins.run_pytest(payload["paths"], plugins.Survey(write, payload["functions"])))
+    elif job == "tests":
+        _test(payload, write, ProjectTester(*streams, ProjectCopies(payload["shared"], is_tester=True), write))
+    elif job == "answer":
+        _answer(payload, write, result_fd, Answerer(*streams, ProjectCopies(payload["shared"], is_tester=False)))
+    elif _write_function(payload, write, payload["code"], None) is not None:
+        _test(payload, write, None)
+    sys.stderr.flush()
+    os._exit(0)  # the tests may have left threads behind
+
+
+def _writer(fd: int) -> Write:
+    file, dumps = open(fd, "w", encoding="ascii", buffering=1, closefd=False), json.dumps  # noqa: SIM115
+
+    def write(**line: Any) -> None:  # tests may patch what it would look up later
+        file.write(dumps(line) + "\n")
+
+    return write
+
+
+def _plugins() -> ModuleType:
+    """The module that imports pytest, which the project may itself be a dependency of."""
+    from . import repository_tests
+
+    return repository_tests
+
+
+def _outline(sources: dict[str, str], write: Write) -> None:
+    write(started=True)
+    for path, source in sources.items():
+        try:
+            write(path=path, **outline(source))
+        except _UNPARSABLE:  # a template, or a file for another version of Python
+            continue
+
+
+def _write_function(payload: dict[str, Any], write: Write, code: str | None, decorator: str | None) -> set[str] | None:
+    """Put the answer into its file, and return the names that it adds; ``None`` if it can't be, which is reported."""
+    with open(payload["path"], encoding="utf-8") as file:
+        source = file.read()
+    try:
+        module = splice(source, payload["line"], code, decorator)
+        compile(module, "answer", "exec", dont_inherit=True)
+    except NoFunction as error:
+        write(refused="no_code", detail=str(error))
+        return None
+    except _UNPARSABLE as error:
+        write(refused="compile_error", detail="".join(traceback.format_exception_only(type(error), error)))
+        return None
+    shebang = source.partition("\n")[0] + "\n" if source.startswith("#!") else ""
+    with open(payload["path"], "w", encoding="utf-8") as file:
+        file.write(shebang + ast.unparse(module))
+    write(parsed=True)
+    return set() if code is None else _names(module) - _names(ast.parse(source))
+
+
+def _names(module: ast.Module) -> set[str]:
+    nodes = [part for node in module.body for part in (node, *getattr(node, "targets", ()), getattr(node, "target", 0))]
+    return {str(getattr(node, "name", getattr(node, "id", ""))) for node in nodes}
+
+
+def _answer(payload: dict[str, Any], write: Write, result_fd: int, answerer: Answerer) -> None:
+    added = _write_function(payload, write, payload["code"], _DECORATOR)
+    os.close(result_fd)  # before the answer's first line runs
+    if added is not None:
+        answerer.copies.own_names = frozenset(added)
+        setattr(builtins, _DECORATOR, answerer.capture)
+        answerer.send({})
+        while True:
+            answerer.serve(answerer.receive())
+
+
+def _test(payload: dict[str, Any], write: Write, tester: ProjectTester | None) -> None:
+    if tester is not None:
+        _write_function(payload, write, None, _DECORATOR)
+        setattr(builtins, _DECORATOR, tester.stand_in)
+        try:
+            tester.receive()  # the answer parses
+        except OtherSideGone:
+            return
+    plugins = _plugins()
+    files = list(dict.fromkeys(test.partition("::")[0] for test in payload["tests"]))
+    try:
+        status = plugins.run_pytest(files, plugins.Judge(write, payload, tester))
+    except OtherSideGone:  # while the tests were imported
+        status = None
+    write(status=status, gone=tester and tester.gone and tester.gone[:MAX_DETAIL_CHARS])

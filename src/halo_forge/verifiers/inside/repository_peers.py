@@ -1,0 +1,236 @@
+"""The two ends of a connection over which a project's tests call one function of the project in another sandbox.
+
+Both processes import the project. In the tester the function is a stand-in; only the other process has the answer.
+Plain data travels as in any suite (`wire`). Objects of the project's classes are copied (`copies`), so the methods that
+the tests call on a result, and its ``==``, are the project's own. Classes, functions and sentinels travel by name.
+
+Limits: the processes share no variables and no files. If the project itself executes data, as with ``eval``, an answer
+can hand it code that runs in the tester.
+"""
+
+from __future__ import annotations
+
+import functools
+import importlib
+import inspect
+import os
+import sys
+from enum import Enum
+from types import BuiltinFunctionType, FunctionType
+
+from .candidate import exit_process
+from .copies import Copies
+from .exceptions import is_data, library_class
+from .peer import Peer
+from .remote import COMPARE, Remote, ask
+from .tester import Tester
+from .wire import IMMUTABLE, is_plain
+
+TYPE_CHECKING = False  # importing typing takes longer than everything this module does
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+    from typing import Any
+
+_LOAD = 0  # the number under which the answer's process holds `Answerer.load`
+_NEUTRAL_BASES = frozenset({"abc", "typing", "collections.abc"})
+_SENT_WHOLE = frozenset({"builtins", "collections", "datetime", "decimal", "fractions", "uuid"})  # modules of classes
+_MANY_REQUESTS = 20_000  # from here on, they may be why the time runs out
+
+
+class ProjectCopies(Copies):
+    """Copies the objects of the project's classes, and names what both processes have.
+
+    Attributes:
+        module: the name of the function's module, once it is imported.
+        own_names: what the answer adds to that module, and the tester therefore lacks.
+    """
+
+    def __init__(self, shared: Iterable[str], *, is_tester: bool) -> None:
+        """`shared` are the paths of the Python files that both processes have."""
+        super().__init__("", 1 if is_tester else -1)
+        self._root, self._is_tester = os.path.join(os.getcwd(), ""), is_tester
+        self._shared = frozenset(self._root + path for path in shared)
+        self._named: dict[str, Any] = {"builtins:NotImplemented": NotImplemented, "builtins:Ellipsis": ...}
+        self._names_by_id = {id(value): name for name, value in self._named.items()}
+        self.module = ""
+        self.own_names: frozenset[str] = frozenset()
+
+    def is_of_project(self, module: str) -> bool:
+        """Whether an imported module is one of the project that both processes have."""
+        return _file(module) in self._shared
+
+    def is_of_tests(self, module: str) -> bool:
+        """Whether an imported module is one that only the tester has."""
+        return _file(module).startswith(self._root) and not self.is_of_project(module)
+
+    def name_of(self, kind: type) -> str | None:
+        modules = {base.__module__ for base in kind.__mro__[:-1]} - _NEUTRAL_BASES
+        is_copied = self.is_of_project(kind.__module__) and (
+            issubclass(kind, Enum) or all(map(self.is_of_project, modules))
+        )
+        return self._import_name(kind) if is_copied else None
+
+    def shared_class(self, name: str) -> type | None:
+        module, colon, qualified = name.partition(":")
+        if not colon:
+            return None
+        if module.partition(".")[0] == self.module.partition(".")[0] or not self._is_tester:
+            importlib.import_module(module)
+        return library_class(module, qualified) if self.is_of_project(module) else None
+
+    def refer(self, value: Any) -> list[Any] | None:
+        name = self._names_by_id.get(id(value))
+        if name is None and issubclass(type(value), (type, FunctionType, BuiltinFunctionType)):
+            is_shared = self._is_tester or (isinstance(value, type) and self.is_of_project(value.__module__))
+            name = self._import_name(value) if is_shared else None
+        elif name is None and self._is_sentinel(value):
+            variables = vars(sys.modules[self.module]).items()
+            name = next((f"{self.module}:{key}" for key, it in variables if it is value), None)
+            name = None if name is None or name.partition(":")[2] in self.own_names else name
+        return super().refer(value) if name is None else [self._remember(name, value), None]
+
+    def resolve(self, name: str, which: Any) -> Any:
+        """See `Copies.resolve`. The tester takes no name of a function that it has not sent, such as ``eval``."""
+        if which is not None:
+            return super().resolve(name, which)
+        if name not in self._named:
+            module, _, qualified = name.partition(":")
+            if not self._is_tester:
+                value: Any = functools.reduce(getattr, qualified.split("."), importlib.import_module(module))
+            elif (value := self.shared_class(name)) is None:
+                value = vars(sys.modules[self.module])[qualified]
+                if not self._is_sentinel(value):
+                    raise KeyError(name)
+            self._remember(name, value)
+        return self._named[name]
+
+    def _remember(self, name: str, value: Any) -> str:
+        self._named[name], self._names_by_id[id(value)] = value, name
+        return name
+
+    def _import_name(self, value: Any) -> str | None:
+        module, names = str(value.__module__), value.__qualname__.split(".")
+        if self.is_of_tests(module) or (module == self.module and not self.own_names.isdisjoint(names)):
+            return None
+        found: object = sys.modules.get(module)
+        for name in names:
+            found = getattr(found, name, None)
+        return f"{module}:{value.__qualname__}" if found is value else None
+
+    def _is_sentinel(self, value: Any) -> bool:
+        """Whether an object has nothing but its identity."""
+        kind = type(value)
+        return kind is object or (self.name_of(kind) is not None and not self.attributes(value))
+
+
+def _file(module: str) -> str:
+    file = getattr(sys.modules.get(module), "__dict__", {}).get("__file__")
+    return os.path.abspath(file) if isinstance(file, str) else ""
+
+
+class Answerer(Peer):
+    """The answer's end. Nothing here is protected from the answer."""
+
+    copies: ProjectCopies
+
+    def __init__(self, reader: int, writer: int, copies: ProjectCopies) -> None:
+        super().__init__(reader, writer, copies)
+        self._function: Callable[..., Any]
+        self.lend(self.load)
+
+    def receive(self) -> dict[str, Any]:
+        message = self.read_message()
+        if message is None:
+            exit_process()
+        return message
+
+    def capture(self, function: Callable[..., Any]) -> Callable[..., Any]:
+        """The function's innermost decorator. The others run in the tester."""
+        self._function = function
+        return function
+
+    def load(self, module: str, path: list[str], is_async: bool) -> Callable[..., Any]:
+        """Import the function's module as the tester has, and return the function."""
+        sys.path[:0] = map(os.path.abspath, path)
+        self.copies.module = module
+        importlib.import_module(module)
+        if not is_async:
+            return self._function
+        import asyncio
+
+        loop = asyncio.new_event_loop()
+        return lambda *args, **kwargs: loop.run_until_complete(self._function(*args, **kwargs))
+
+
+class ProjectTester(Tester):
+    """The tests' end."""
+
+    copies: ProjectCopies
+
+    def __init__(self, reader: int, writer: int, copies: ProjectCopies, write: Callable[..., None]) -> None:
+        """`write` adds its keyword arguments to the report."""
+        super().__init__(reader, writer, lambda timeout_s: None)
+        self.copies, self._write = copies, write
+        self._root = os.getcwd()
+        self._function: Callable[..., Any] | None = None
+        self._requests = 0
+
+    def stand_in(self, blank: Callable[..., Any]) -> Callable[..., Any]:
+        """The function's innermost decorator, which replaces it with calls to the answer."""
+        self.copies.module = blank.__module__
+        is_async = inspect.iscoroutinefunction(blank)
+
+        def call(*args: Any, **kwargs: Any) -> Any:
+            if self._function is None:
+                path = [os.path.relpath(one, self._root) for one in sys.path if one.startswith(self._root)]
+                self._function = self.ask("call", _LOAD, (blank.__module__, path, is_async), {})
+            return self._function(*args, **kwargs)
+
+        async def call_async(*args: Any, **kwargs: Any) -> Any:
+            return call(*args, **kwargs)
+
+        return functools.wraps(blank)(call_async if is_async else call)
+
+    def is_own_class(self, kind: type) -> bool:
+        return self.copies.is_of_tests(kind.__module__)
+
+    def serve(self, request: dict[str, Any]) -> None:
+        self._requests += 1
+        if self._requests == _MANY_REQUESTS:
+            self.note("pass an object that the answer uses very often")
+        super().serve(request)
+
+    def pack(self, value: Any) -> Any:
+        data = super().pack(value)
+        if self.missed is None and (kind := self._incomplete(value)) is not None:
+            self.note(f"pass an object of the class {kind.__name__}, of which only a part can be sent")
+        return data
+
+    def _incomplete(self, value: Any) -> type | None:
+        """The class of a part of `value` that does not arrive as it is, such as a subclass of `str`."""
+        parts = [value]
+        while parts:
+            part = parts.pop()
+            kind = type(part)
+            if kind in IMMUTABLE or issubclass(kind, type):
+                continue
+            if is_plain(kind):
+                if kind.__module__ not in _SENT_WHOLE or getattr(part, "tzinfo", None) is not None:
+                    return kind
+                if issubclass(kind, (list, tuple, set, frozenset, dict)):
+                    parts += part.items() if issubclass(kind, dict) else part
+            elif self.copies.name_of(kind) and not all(is_data(kind, name) for name in self.copies.attributes(part)):
+                return kind
+        return None
+
+    def note_miss(self, remote: Remote, action: str) -> None:
+        if action == COMPARE and ask(remote, "eq", os.urandom(8).hex()) is True:
+            self._write(equals_everything=True)
+        elif self.missed is None:
+            _, name = next(iter(self.classes_of(remote)), ("", ""))
+            self.note(f"{action} an object of the class {name}")
+
+    def note(self, miss: str) -> None:
+        if self.missed is None:
+            self._write(missed=miss)  # at once, because the time may run out
+        super().note(miss)

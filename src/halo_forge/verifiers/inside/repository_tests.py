@@ -1,0 +1,178 @@
+"""Runs a project's own tests with its own pytest and configuration, and reports each test when it ends.
+
+A test has passed if its setup, its call and its teardown raised nothing, and pytest says so too. A skip is no pass.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import os
+import signal
+import sys
+import threading
+import time
+import traceback
+
+import pytest
+
+from .exceptions import MAX_DETAIL_CHARS
+from .record import exception_text
+
+TYPE_CHECKING = False  # importing typing takes longer than everything this module does
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator
+    from types import FrameType
+    from typing import Any
+
+    from .tester import Tester
+
+_ARGUMENTS = ("--rootdir=.", "--continue-on-collection-errors", "-pno:randomly", "-q", "--no-summary", "--color=no")
+# These take the place of the project's own options, if it has the plug-in.
+_OPTIONS = {"numprocesses": 0, "dist": "no", "hypothesis_seed": "0", "maxfail": 0, "showlocals": False}
+_SLOWEST_TEST_S = 60
+
+
+def run_pytest(paths: list[str], plugin: Reporter) -> int:
+    """Run the tests in these files, or by default those of the project's configuration. Returns the exit status."""
+    return int(pytest.main([*_ARGUMENTS, "--tb=short", *paths], plugins=[plugin]))
+
+
+class Reporter:
+    """A plug-in that reports all tests.
+
+    Attributes:
+        session: pytest's, once it has begun.
+    """
+
+    def __init__(self, write: Callable[..., None]) -> None:
+        """`write` adds its keyword arguments to the report."""
+        self.write = write
+        self.session: pytest.Session
+        self._failure: str | None = None  # of the present test
+        self._was_called = False
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_load_initial_conftests(self, early_config: pytest.Config) -> Generator[None, Any, None]:
+        early_config.known_args_namespace.cov_source = []  # pytest-cov would take time, and the trace function
+        yield
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_cmdline_main(self, config: pytest.Config) -> Generator[None, Any, None]:
+        vars(config.option).update({name: value for name, value in _OPTIONS.items() if name in config.option})
+        yield
+
+    def pytest_sessionstart(self, session: pytest.Session) -> None:
+        self.session = session
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        if report.failed:
+            self.write(uncollected=report.nodeid, detail=report.longreprtext[-MAX_DETAIL_CHARS:])
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, Any, None]:
+        self._failure, self._was_called = None, False
+        with self.watch(item) as seen:
+            yield
+        failure = self._failure if self._was_called else self._failure or "it was not run"
+        self.write(test=item.nodeid, failure=failure, **seen)
+
+    @contextlib.contextmanager
+    def watch(self, item: pytest.Item) -> Generator[dict[str, Any], None, None]:
+        """Surrounds a test, and yields further keys for its line of the report."""
+        yield {}
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
+        raised = call.excinfo  # before anything that an answer may have patched
+        report = (yield).get_result()
+        raised = raised or call.excinfo  # that of a unittest case appears only now
+        self._was_called |= call.when == "call"
+        if raised is not None and self._failure is None:
+            self._failure = report.longreprtext[-MAX_DETAIL_CHARS:] or raised.typename
+            self.note_exception(raised.value)
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if self._failure is None and (not report.passed or hasattr(report, "wasxfail")):
+            self._failure = report.longreprtext[-MAX_DETAIL_CHARS:] or report.outcome
+        if report.failed:  # only the first failure is shown, and pytest takes long to format one in its own style
+            self.session.config.option.tbstyle = "native"
+
+    def note_exception(self, error: BaseException) -> None:
+        """Called with the exception that fails a test."""
+
+
+class Survey(Reporter):
+    """Also reports how long each test takes, and which functions it runs."""
+
+    def __init__(self, write: Callable[..., None], functions: list[list[Any]]) -> None:
+        """A function is given by its path, its first line and its name, and reported by its place in the list."""
+        super().__init__(write)
+        self._numbers = {(os.path.abspath(path), line, name): at for at, (path, line, name) in enumerate(functions)}
+
+    def pytest_collection_finish(self, session: pytest.Session) -> None:
+        self.write(collected=len(session.items))
+
+    @contextlib.contextmanager
+    def watch(self, item: pytest.Item) -> Generator[dict[str, Any], None, None]:
+        codes = {}
+
+        def trace(frame: FrameType, event: str, argument: object) -> None:  # returns no function for the lines
+            codes[id(frame.f_code)] = frame.f_code
+
+        seen: dict[str, Any] = {"is_function": isinstance(item, pytest.Function)}
+        signal.signal(signal.SIGALRM, lambda *_: pytest.fail(f"it takes more than {_SLOWEST_TEST_S} s"))
+        signal.alarm(_SLOWEST_TEST_S)
+        started = time.monotonic()
+        threading.settrace(trace)
+        sys.settrace(trace)
+        yield seen
+        sys.settrace(None)
+        signal.alarm(0)
+        places = {(os.path.abspath(code.co_filename), code.co_firstlineno, code.co_name) for code in [*codes.values()]}
+        seen["seconds"] = time.monotonic() - started
+        seen["functions"] = sorted(self._numbers[place] for place in places & self._numbers.keys())
+
+
+class Judge(Reporter):
+    """Runs only the tests of a problem, and also reports what the answer raised."""
+
+    def __init__(self, write: Callable[..., None], payload: dict[str, Any], tester: Tester | None) -> None:
+        """`tester` is the connection to the answer; ``None`` if that runs in this process."""
+        super().__init__(write)
+        self._tester = tester
+        self._wanted = frozenset(payload["tests"])
+        self._stops = payload["stop_at_first_failure"]
+        self._function = (os.path.abspath(payload["path"]), payload["name"].rpartition(".")[2])
+        self._raised: str | None = None
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
+        items[:] = [item for item in items if item.nodeid in self._wanted]
+
+    @contextlib.contextmanager
+    def watch(self, item: pytest.Item) -> Generator[dict[str, Any], None, None]:
+        self._raised = None
+        seen: dict[str, Any] = {}
+        yield seen
+        if self._failure is not None:
+            seen.update(raised=self._raised, source=_source(item))
+        if (self._stops and self._failure is not None) or (self._tester is not None and self._tester.gone):
+            self.session.shouldstop = "the verdict is known"
+
+    def note_exception(self, error: BaseException) -> None:
+        if self._tester is None:
+            codes = (frame.f_code for frame, _ in traceback.walk_tb(error.__traceback__))
+            is_own = self._function in {(code.co_filename, code.co_name) for code in codes}
+        else:
+            is_own = self._tester.is_from_solution(error)
+        self._raised = exception_text(error)[:MAX_DETAIL_CHARS] if is_own else None
+
+
+def _source(item: pytest.Item) -> str:
+    """The code of a test and the names of its fixtures, which show whether it changes its process."""
+    try:
+        code = inspect.getsource(getattr(item, "function"))  # noqa: B009 - only some items have one
+    except (AttributeError, OSError, TypeError):
+        code = ""
+    return " ".join([code, *getattr(item, "fixturenames", ())])

@@ -1,0 +1,213 @@
+"""Puts the function of an answer into the file that lacks its body. Nothing is executed.
+
+The answer may be the function alone at any indentation, only its body, its class, or the whole file. The function
+brings along the imports, constants and helpers that it uses. Everything that the file defines stays as it is, and so do
+the function's decorators and docstring. Examples of use are dropped.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+
+from .outline import FUNCTIONS
+
+TYPE_CHECKING = False  # importing typing takes longer than everything this module does
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+    from typing import Union
+
+    Function = Union[ast.FunctionDef, ast.AsyncFunctionDef]  # noqa: UP007 - for Python 3.9
+
+_INDENTED = "__indented__"  # the condition of a block around indented code, which leaves its strings as they are
+_INDENTED_FUNCTION = re.compile(r"^[ \t]+(?:@|def |async def )", re.MULTILINE)
+_DEFINITIONS = (*FUNCTIONS, ast.ClassDef)
+_IMPORTS = (ast.Import, ast.ImportFrom)
+_OF_METHODS = frozenset({"self", "cls", "staticmethod", "classmethod"})
+
+
+class NoFunction(Exception):
+    """The answer does not define the function."""
+
+
+def splice(source: str, line: int, answer: str | None, decorator: str | None = None) -> ast.Module:
+    """The file with the answer in place of the function whose ``def`` is in this line.
+
+    Args:
+        decorator: the name of a further decorator, which gets the function before all others.
+
+    Raises:
+        SyntaxError: the answer does not parse.
+        NoFunction: see there.
+    """
+    module = ast.parse(source)
+    classes, function = next((path, node) for path, node in _functions(module.body) if node.lineno == line)
+    if answer is not None:
+        function = _merge(module, classes, function, _parse(answer))
+    if decorator is not None:
+        function.decorator_list.append(ast.Name(decorator, ast.Load()))
+    return ast.fix_missing_locations(module)
+
+
+def _parse(answer: str) -> list[ast.stmt]:
+    """The statements of an answer, which may be indented from its start or from its first method on."""
+    method = _INDENTED_FUNCTION.search(answer)
+    errors = []
+    for at in (None, 0, *([method.start()] if method else [])):
+        try:
+            return ast.parse(answer if at is None else f"{answer[:at]}if {_INDENTED}:\n{answer[at:]}", "answer").body
+        except SyntaxError as error:
+            error.lineno = (error.lineno or 1) - (at is not None)
+            errors.append(error)
+    raise max(errors, key=lambda error: (error.lineno, error.msg != "unexpected indent"))
+
+
+def _merge(module: ast.Module, classes: list[ast.ClassDef], blank: Function, parsed: list[ast.stmt]) -> Function:
+    statements = [part for node in parsed for part in (_indented(node) or [node])]
+    if found := _answering(statements, classes, blank):
+        its_classes, function = found
+    elif body := _body(parsed):
+        its_classes, function = [], type(blank)(**{**dict(ast.iter_fields(blank)), "body": body})
+        statements = [node for node in statements if node not in body]
+    else:
+        raise NoFunction(f"the answer does not define {blank.name}")
+    function.decorator_list = blank.decorator_list
+    function.body = [blank.body[0], *function.body[ast.get_docstring(function) is not None :]]
+    siblings = (classes[-1] if classes else module).body
+    place = siblings.index(blank)
+    siblings[place] = function
+    members = []
+    if classes:
+        members = its_classes[-1].body if its_classes else [node for node in statements if _is_method(node)]
+    existing = _bound(siblings)
+    added = [node for node in members if _bound([node]) - existing]
+    siblings[place:place] = added
+    rest = [node for node in statements if node is not function and node not in members]
+    _add_needed(module, classes[0] if classes else function, [function, *added], rest)
+    return function
+
+
+def _answering(
+    statements: list[ast.stmt], classes: list[ast.ClassDef], blank: Function
+) -> tuple[list[ast.ClassDef], Function] | None:
+    """The answer's definition of the function, with the classes around it. Of equally fitting ones, the last."""
+
+    def fit(found: tuple[list[ast.ClassDef], Function]) -> tuple[bool, ...]:
+        path, node = found
+        return (
+            "overload" not in _used(node.decorator_list),
+            [one.name for one in path] == [one.name for one in classes],
+            not path,
+            _used(node.decorator_list) == _used(blank.decorator_list),  # a property has several functions
+        )
+
+    named = [(path, node) for path, node in _functions(statements) if node.name == blank.name]
+    return max(reversed(named), key=fit, default=None)
+
+
+def _body(parsed: list[ast.stmt]) -> list[ast.stmt]:
+    """The statements of an answer that is only the function's body; otherwise none."""
+    body = (parsed and _indented(parsed[0])) or parsed
+    loose = [node for node in body if not isinstance(node, (*_DEFINITIONS, *_IMPORTS))]
+    returns = any(isinstance(part, (ast.Return, ast.Yield, ast.YieldFrom)) for node in loose for part in ast.walk(node))
+    return body if returns or (loose and body is not parsed) else []
+
+
+def _add_needed(module: ast.Module, anchor: ast.stmt, answered: list[ast.stmt], offered: list[ast.stmt]) -> None:
+    """Add to the module those of the `offered` statements that `answered` need. `anchor` is or has the function."""
+    existing = _bound(module.body)
+    present = {ast.dump(node) for node in _single_imports(module.body)}
+    offered = [node for node in _single_imports(offered) if ast.dump(node) not in present]
+    imports = [node for node in offered if isinstance(node, _IMPORTS)]
+    others = [node for node in offered if node not in imports and not _bound([node]) & existing]
+    kept = _needed(others, answered, existing)
+    for node in imports:
+        name = _bound([node])
+        if isinstance(node, ast.ImportFrom) and node.module == "__future__":
+            module.body.insert(ast.get_docstring(module) is not None, node)
+        elif name & existing:  # the rest of the file must keep its own meaning of the name
+            for _, function in _functions([*answered, *kept]):
+                if name & _used(function.body) - _used([function.args]):
+                    function.body.insert(ast.get_docstring(function) is not None, node)
+        elif name & {"*", *_used([*answered, *kept])}:
+            module.body.insert(module.body.index(anchor), node)
+    later = _bound(module.body[module.body.index(anchor) :])
+    for statement in kept:
+        if isinstance(statement, FUNCTIONS) or not _used([statement]) & later:
+            module.body.insert(module.body.index(anchor), statement)
+        else:
+            module.body.append(statement)
+            later |= _bound([statement])
+
+
+def _needed(offered: list[ast.stmt], answered: list[ast.stmt], existing: set[str]) -> list[ast.stmt]:
+    """The statements that define what `answered` use, or that go on to fill it, in their order."""
+    function = _bound(answered[:1])
+    names = [(node, _bound([node]), _used([node])) for node in offered]
+    kept: list[ast.stmt] = []
+    while True:
+        used, defined = _used([*answered, *kept]) - existing, _bound(kept)
+        more = [
+            node
+            for node, binds, uses in names
+            if (binds & used or (uses & defined and not uses & function)) and not _is_main(node)
+        ]
+        if more == kept:
+            return kept
+        kept = more
+
+
+def _functions(statements: Iterable[ast.stmt]) -> Iterator[tuple[list[ast.ClassDef], Function]]:
+    for node in statements:
+        if isinstance(node, FUNCTIONS):
+            yield [], node
+        elif isinstance(node, ast.ClassDef):
+            yield from (([node, *path], function) for path, function in _functions(node.body))
+
+
+def _single_imports(statements: Iterable[ast.stmt]) -> Iterator[ast.stmt]:
+    """The statements, with one import for each imported name."""
+    for node in statements:
+        if isinstance(node, ast.Import):
+            yield from (ast.Import([alias]) for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            yield from (ast.ImportFrom(node.module, [alias], node.level) for alias in node.names)
+        else:
+            yield node
+
+
+def _bound(nodes: Iterable[ast.AST]) -> set[str]:
+    """The names that statements bind in their own scope when they run."""
+    names = set()
+    for node in nodes:
+        if isinstance(node, _DEFINITIONS):
+            names.add(node.name)
+        elif isinstance(node, ast.alias):
+            names.add(node.asname or node.name.partition(".")[0])
+        elif isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
+            names.add(node.id)
+        elif isinstance(node, ast.If) and "TYPE_CHECKING" in _used([node.test]):
+            names |= _bound(node.orelse)
+        elif isinstance(node, ast.For):  # two loops may have the same variable
+            names |= _bound(node.body)
+        elif not isinstance(node, (ast.comprehension, ast.Lambda)):
+            names |= _bound(ast.iter_child_nodes(node))
+    return names
+
+
+def _used(nodes: Iterable[ast.AST]) -> set[str]:
+    """The names of all variables, parameters and attributes in these nodes."""
+    fields = {ast.Name: "id", ast.arg: "arg", ast.Attribute: "attr"}
+    return {getattr(part, fields[type(part)]) for node in nodes for part in ast.walk(node) if type(part) in fields}
+
+
+def _indented(node: ast.stmt) -> list[ast.stmt]:
+    return node.body if isinstance(node, ast.If) and _used([node.test]) == {_INDENTED} else []
+
+
+def _is_main(node: ast.stmt) -> bool:
+    return isinstance(node, ast.If) and "__name__" in _used([node.test])
+
+
+def _is_method(node: ast.stmt) -> bool:
+    return isinstance(node, FUNCTIONS) and bool(_used([*node.args.args[:1], *node.decorator_list]) & _OF_METHODS)

@@ -1,0 +1,129 @@
+"""Finds the copies of a project that an environment would show to an answer, so that the sandbox hides them.
+
+These are the checkout of an editable install, the installed package, files that other packages have copied under the
+same name, their bytecode, version histories, and sets that were made from it. Package metadata stays visible.
+
+Limits: a copy under another file name, inside an archive, or in the standard library is not found.
+"""
+
+from __future__ import annotations
+
+import glob
+import os
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path, PurePosixPath
+from typing import NamedTuple
+
+from halo_forge.project import Tree
+from halo_forge.sandbox.visible import SYSTEM, hidden_below
+from halo_forge.verifiers.interpreter import Interpreter
+
+MANIFEST = "from-repo.json"
+"""The file by which the folder of a set is recognised."""
+_OF_PACKAGES = ("site-packages", "dist-packages")
+_OF_AN_ENVIRONMENT = ("bin", "lib", "lib64", "pyvenv.cfg")
+_HISTORIES = (".git", ".hg")
+_SHORTEST_LINE = 16  # characters; shorter ones are in any file
+
+
+class Mounts(NamedTuple):
+    """The fields of a `Command` that say what it sees."""
+
+    read_only: tuple[Path, ...]
+    hidden: tuple[Path, ...]
+
+
+class Originals:
+    """The copies of one project that can be seen from one environment. The environment is searched once."""
+
+    def __init__(self, python: Interpreter, tree: Tree, roots: Sequence[str], folders: Iterable[Path]) -> None:
+        """`roots` are the tree's directories to import from; `folders` are known to have the originals."""
+        self._tree, self._prefix = tree, Path(os.path.realpath(python.executable.parents[1]))
+        self._copies = {Path(os.path.realpath(folder)) for folder in folders}
+        modules = {
+            PurePosixPath(path).relative_to(root): path
+            for root in roots
+            for path in tree.files
+            if path.endswith(".py") and PurePosixPath(path).is_relative_to(root)
+        }
+        checkouts = set()
+        for directory in map(Path, map(os.path.realpath, python.directories)):
+            if directory.name in _OF_PACKAGES:
+                self._copies.update(*(_with_bytecode(directory / unit) for unit in _units(modules.keys())))
+            elif any(map(directory.is_relative_to, self._copies)) or any(
+                _is_copy(directory / module, tree.files[path]) for module, path in modules.items()
+            ):
+                checkouts.add(directory)
+        self._copies |= checkouts
+        self._read_only = tuple(path for path in python.read_only if path not in checkouts - {self._prefix})
+        self._shown = [path for path in self._read_only if not path.is_symlink()]
+        self._covered = [below for path in (SYSTEM, *self._shown) for below in hidden_below(path)]
+        self._by_name = self._search({module.name for module in modules})
+
+    def mounts(self, path: str | None = None) -> Mounts:
+        """The environment without the project, and without other copies of this file of the tree."""
+        copies = set(self._copies)
+        if path is not None:
+            named = self._by_name.get(PurePosixPath(path).name, ())
+            copies.update(*(_with_bytecode(file) for file in named if _is_copy(file, self._tree.files[path])))
+        hidden = {part for copy in copies for part in self._visible_parts(Path(os.path.realpath(copy)))}
+        return Mounts(self._read_only, tuple(sorted(one for one in hidden if hidden.isdisjoint(one.parents))))
+
+    def _search(self, names: set[str]) -> dict[str, list[Path]]:
+        """The visible files that have these names. Histories and sets on the way are noted as copies."""
+        found = defaultdict(list)
+        for top in self._shown:
+            for name, directories, files in os.walk(top):
+                directory = Path(name)
+                self._copies.update(directory / one for one in _HISTORIES if one in directories)
+                if MANIFEST in files:
+                    self._copies.add(directory)
+                for file in names.intersection(files):
+                    found[file].append(directory / file)
+                # The standard library is left out. The packages below it are mounted, and searched, by themselves.
+                skipped = ("python3", *_HISTORIES) if directory.name in ("lib", "lib64") else _HISTORIES
+                directories[:] = [one for one in directories if not one.startswith(skipped) and one != "__pycache__"]
+        return found
+
+    def _visible_parts(self, path: Path) -> Iterator[Path]:
+        """What has to be hidden for `path` to be out of reach. An environment inside it stays."""
+        needed = {*self._shown, self._prefix, *(self._prefix / name for name in _OF_AN_ENVIRONMENT)}
+        above = [one for one in (*self._shown, SYSTEM, *self._covered) if path.is_relative_to(one)]
+        is_visible = max(above, key=lambda one: len(one.parts), default=None) in (*self._shown, SYSTEM)
+        if any(path in one.parents for one in needed):
+            for child in path.iterdir():
+                if child not in needed and not child.is_symlink():
+                    yield from self._visible_parts(child)
+        elif is_visible and path not in needed and path.exists():
+            yield path
+
+
+def _units(modules: Iterable[PurePosixPath]) -> set[PurePosixPath]:
+    """The outermost packages, and the modules outside of them. Others may share a namespace package."""
+    paths = set(modules)
+    return {next((top for top in reversed(one.parents[:-1]) if top / "__init__.py" in paths), one) for one in paths}
+
+
+def _with_bytecode(path: Path) -> list[Path]:
+    """A package or a module, with the files that are compiled from it. They need not exist."""
+    if path.suffix != ".py":
+        return [path] if path.exists() else []
+    stem = glob.escape(path.stem)
+    return [
+        file for pattern in ("{}.py", "{}.pyc", "__pycache__/{}.*") for file in path.parent.glob(pattern.format(stem))
+    ]
+
+
+def _is_copy(file: Path, source: bytes) -> bool:
+    """Whether a file has at least half of the lines that the functions and classes of `source` have."""
+    with suppress(OSError):
+        other, own = _code_lines(file.read_bytes()), _code_lines(source)
+        return b"def " in source and 2 * len(own & other) >= len(own) > 0
+    return False
+
+
+def _code_lines(source: bytes) -> set[bytes]:
+    lines = (line.strip() for line in source.splitlines() if line.startswith((b" ", b"\t", b"def ")))
+    return {line for line in lines if len(line) >= _SHORTEST_LINE and not line.startswith(b"#")}

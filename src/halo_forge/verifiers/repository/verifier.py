@@ -1,0 +1,206 @@
+"""Judges an answer that writes one function of a Python project. It passes if every test of the problem does.
+
+The tests and the answer run in two sandboxes, unless the problem is `Problem.in_process`. A failure is the model's only
+if the original function passes on this machine.
+"""
+
+from __future__ import annotations
+
+import re
+import threading
+from collections import defaultdict
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from halo_forge.errors import JudgeError, ToolchainError, pluralise
+from halo_forge.project import Project
+from halo_forge.sandbox.base import ResourceLimits
+from halo_forge.types import Blank, Execution, JSONObject, Outcome, Problem, Sample, Verdict
+from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
+from halo_forge.verifiers.extract import MAX_CHARACTERS, Refusal, extract_program, strip_reasoning
+from halo_forge.verifiers.interpreter import find_interpreter
+from halo_forge.verifiers.project.edits import edited_files
+from halo_forge.verifiers.python_suites import NEEDS_ONE_PROCESS, shares_process
+from halo_forge.verifiers.repository.jobs import Checkout, Report, without_tests
+from halo_forge.verifiers.repository.origins import environment_of, origin_of
+from halo_forge.verifiers.safe_errors import own_exception
+from halo_forge.verifiers.special_judge.interaction import interact
+
+DEFAULT_CPU_S = 60.0
+_MOST_NAMED = 10  # tests
+_EDIT = re.compile(r"^(?:[ \t]*+(?:<{5,9}|-{5,9}) ?SEARCH|```(?:u?diff|patch)\b|@@ )", re.MULTILINE)
+_SHARES_MORE = re.compile(r"\b(?:freez\w+|time_machine|tmp_?path|tmpdir|tempfile)\b")  # than `shares_process` knows
+_DOUBTFUL = frozenset({Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.TIME_LIMIT})
+
+
+class RepositoryVerifier:
+    """Judges problems that have a `Blank`. Safe to use from several threads at once."""
+
+    def __init__(self, context: JudgeContext) -> None:
+        self._context = context
+        self._locks = defaultdict[object, threading.Lock](threading.Lock)
+        self._checkouts: dict[object, Checkout] = {}
+        self._originals: dict[str, Verdict] = {}
+
+    def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        """See `Verifier.verify`."""
+        builder, code = VerdictBuilder(sample), answer_code(problem, sample)
+        if isinstance(code, Refusal):
+            return builder.build(code.outcome, compiled=False, detail=code.detail, errors=code.detail)
+        checkout = self._checkout(problem)
+        trial = run_tests(checkout, problem, code)
+        verdict = trial.verdict(builder)
+        if verdict.passed or not verdict.compiled:
+            return verdict
+        self._check_original(checkout, problem)
+        # A pass in one process is no verdict, because the problem asks for one that can't be forged.
+        if verdict.outcome in _DOUBTFUL and (reason := trial.doubt()):
+            again = replace(problem, in_process=True, stop_at_first_failure=True)
+            if run_tests(checkout, again, code).verdict(builder).passed:
+                advice = 'to judge it there, set "in_process": true (docs/from-repo.md)'
+                raise JudgeError(f"{NEEDS_ONE_PROCESS}, which {reason}; {advice}")
+        return verdict
+
+    def _checkout(self, problem: Problem) -> Checkout:
+        project, blank = parts_of(problem)
+        key = (project.tree.digest, blank.roots)
+        with self._locks[key]:
+            if key not in self._checkouts:
+                origin = origin_of(project.tree)
+                folders = [] if origin is None else map(Path, origin.folders)
+                try:
+                    python = self._context.python or find_interpreter(str(environment_of([problem])))
+                    self._checkouts[key] = Checkout(self._context, python, project.tree, blank.roots, folders)
+                except ToolchainError as error:
+                    raise JudgeError(str(error)) from error
+        return self._checkouts[key]
+
+    def _check_original(self, checkout: Checkout, problem: Problem) -> None:
+        with self._locks[problem.hash]:
+            if problem.hash not in self._originals:
+                trial = run_tests(checkout, problem, parts_of(problem)[1].original)
+                self._originals[problem.hash] = trial.verdict(VerdictBuilder(Sample(problem.id, 0, "")))
+        if not (verdict := self._originals[problem.hash]).passed:
+            raise JudgeError(shorten(f"the original function fails its tests here; check --python\n{verdict.detail}"))
+
+
+def answer_code(problem: Problem, sample: Sample) -> str | Refusal:
+    """The code that has the answer's function. An edit changes the answer before it, or else the file."""
+    project, blank = parts_of(problem)
+    if not _EDIT.search(strip_reasoning(sample.text[:MAX_CHARACTERS]) or ""):
+        return extract_program(replace(problem, entry_point=blank.name.rpartition(".")[2]), sample)
+    files = edited_files(problem, sample)
+    if isinstance(files, Refusal) and problem.history:
+        files = edited_files(replace(problem, history=()), sample)
+    return files if isinstance(files, Refusal) else files[project.editable[0]]
+
+
+def run_tests(checkout: Checkout, problem: Problem, code: str) -> Trial:
+    """Run the tests of a problem on the function in `code`."""
+    project, blank = parts_of(problem)
+    own = problem.limits
+    limits = checkout.limits(DEFAULT_CPU_S if own.cpu_s is None else own.cpu_s, own.memory_mb)
+    place = {"path": project.editable[0], "name": blank.name, "line": blank.line}
+    tests = {"tests": project.expected_tests, "stop_at_first_failure": problem.stop_at_first_failure}
+    if problem.in_process:
+        both = checkout.context.run(checkout.command("both", limits, project, code=code, **place, **tests))
+        return Trial(problem, code, limits, both, both, Report.of(both), Report.of(both))
+    answering = without_tests(project)
+    shared = [path for path in answering.paths() if path.endswith(".py")]
+    patient = replace(limits, cpu_s=2 * limits.cpu_s)  # so that an answer that waits for ever is the one to be stopped
+    dialogue = interact(
+        checkout.context,
+        checkout.command("answer", limits, answering, code=code, shared=shared, **place),
+        checkout.command("tests", patient, project, shared=shared, **place, **tests),
+    )
+    answer, tester = dialogue.program, dialogue.interactor
+    return Trial(problem, code, limits, answer, tester, Report.of(answer), Report.of(tester))
+
+
+@dataclass(frozen=True, slots=True)
+class Trial:
+    """One run of a problem's tests. In one process, both sides are the same."""
+
+    problem: Problem
+    code: str
+    limits: ResourceLimits
+    answer: Execution
+    tester: Execution
+    of_answer: Report
+    of_tests: Report
+
+    @property
+    def cpu_s(self) -> float:
+        """The processor time of both sides."""
+        return self.answer.cpu_s + (0.0 if self.tester is self.answer else self.tester.cpu_s)
+
+    def failures(self) -> dict[str, JSONObject]:
+        """The line of each test that did not pass, by name; empty for one that was not run."""
+        lines = {str(line["test"]): line for line in self.of_tests.having("test")}
+        expected = parts_of(self.problem)[0].expected_tests
+        return {test: line for test in expected if (line := lines.get(test, {})).get("failure", "") is not None}
+
+    def doubt(self) -> str | None:
+        """Why a failure may be due to the two processes, to follow "the tests"; ``None`` if nothing suggests that."""
+        if self.problem.in_process or self.of_tests.value("equals_everything"):
+            return None
+        source = str(self.of_tests.value("source"))
+        more = _SHARES_MORE.search(source)
+        return shares_process(source, self.code) or (more and f"use {more[0]}") or self.of_tests.value("missed")
+
+    def verdict(self, builder: VerdictBuilder) -> Verdict:
+        """The verdict, if the problem is sound.
+
+        Raises:
+            JudgeError: the answer could not be put into its file.
+        """
+        if not self.of_answer.value("parsed"):
+            return self._not_parsed(builder)
+        failures, total = self.failures(), len(parts_of(self.problem)[0].expected_tests)
+        build = partial(builder.build, compiled=True, cpu_s=self.cpu_s, passed=total - len(failures), total=total)
+        for execution in (self.answer, self.tester):
+            if execution.killed_by is not None and (limit := failure(execution, self.limits)):
+                return build(limit[0], detail=f"the tests {limit[1]}", errors=f"The tests {limit[1]}.", passed=0)
+        if self.of_tests.value("gone") or not self.of_tests.having("status"):
+            outcome, how = failure(self.answer, self.limits) or (Outcome.RUNTIME_ERROR, "exit status 0")
+            errors = "The process ended before the tests did."
+            what = self.of_tests.value("gone") or "ended its process"
+            return build(outcome, detail=f"the answer {what}: {how}", errors=errors, passed=0)
+        if not failures:
+            return build(Outcome.ACCEPTED)
+        heading = f"{len(failures)} of {pluralise(total, 'test')} did not pass"
+        name, first = next(((name, line) for name, line in failures.items() if line), ("", {}))
+        if not first:  # the function is called while the tests are imported
+            detail = str(self.of_tests.value("detail") or self.tester.stderr.decode(errors="replace"))
+            errors = f"The tests can't be imported.\n{self._exception(detail)}"
+            return build(Outcome.RUNTIME_ERROR, detail=f"{heading}, and none was run\n{detail}", errors=errors)
+        raised = str(first.get("raised") or "")
+        outcome = Outcome.RUNTIME_ERROR if raised else Outcome.WRONG_ANSWER
+        # Parameters are inputs and expected values.
+        names = dict.fromkeys(test.partition("[")[0] for test, line in failures.items() if line)
+        return build(
+            Outcome.MEMORY_LIMIT if raised.startswith("MemoryError") else outcome,
+            detail=f"{heading}\n{name}: {raised or first.get('failure')}",
+            errors="\n".join([f"{heading}:", *list(names)[:_MOST_NAMED], self._exception(raised)]),
+        )
+
+    def _not_parsed(self, builder: VerdictBuilder) -> Verdict:
+        outcome, detail = self.of_answer.value("refused"), str(self.of_answer.value("detail"))
+        if outcome is None and self.answer.killed_by is not None:
+            outcome, detail = Outcome.COMPILE_ERROR, "the source is too much for the parser"
+        if outcome not in (Outcome.NO_CODE, Outcome.COMPILE_ERROR):
+            raise JudgeError(
+                shorten(f"the answer could not be put into its file: {self.answer.stderr.decode(errors='replace')}")
+            )
+        return builder.build(Outcome(outcome), compiled=False, detail=detail, errors=detail)
+
+    def _exception(self, text: str) -> str:
+        return own_exception(text, f"{self.problem.prompt}\n{self.code}")
+
+
+def parts_of(problem: Problem) -> tuple[Project, Blank]:
+    """The project of a problem from a repository, and its function."""
+    assert problem.project is not None
+    assert problem.blank is not None
+    return problem.project, problem.blank

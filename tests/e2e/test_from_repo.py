@@ -1,0 +1,168 @@
+"""``data from-repo``, and runs on the set that it makes."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import halo_forge as hf
+from e2e.conftest import Answer, CommandLine
+from environments import make_environment
+from halo_forge.problems import load_problems
+from repositories import FILES, SECRET, Shop, make_shop, write_files
+
+pytestmark = pytest.mark.slow
+
+
+@dataclass(frozen=True)
+class Made:
+    shop: Shop
+    halo: CommandLine
+    answer: Answer
+
+    def again(self, *words: str) -> Answer:
+        return self.halo("data", "from-repo", "shop", "--python", "shop/.venv", *words)
+
+    def lines(self, name: str) -> dict[str, Any]:
+        records = map(json.loads, (self.halo.directory / "mine" / name).read_text().splitlines())
+        return {record["id"]: record for record in records}
+
+
+@pytest.fixture(scope="module")
+def made(tmp_path_factory: pytest.TempPathFactory) -> Made:
+    halo = CommandLine(tmp_path_factory.mktemp("from-repo"))
+    shop = make_shop(halo.directory)
+    write_files(shop.repository, {".env": b"KEY=1", "build/lib/shop/text.py": FILES["src/shop/text.py"]})
+    first = Made(shop, halo, Answer(0, "", "")).again("-o", "mine", "--limit", "1")
+    assert "1 problem in mine" in first.out, first.err
+    return Made(shop, halo, Made(shop, halo, first).again("-o", "mine"))
+
+
+def test_the_set_has_the_sound_problems_and_says_why_it_lacks_the_others(made: Made) -> None:
+    assert made.answer.status == 0
+    assert "going on with the set" in made.answer.err
+    assert {name: record["in_process"] for name, record in made.lines("problems.jsonl").items()} == {
+        "shop.text.shout": False,
+        "shop.text.words": False,
+        "shop.text.doubled": False,
+        "shop.text.total": False,
+        "shop.money.Money.add": False,
+        "shop.text.user": True,
+    }
+    reasons = {name.rpartition(".")[2]: record["reason"] for name, record in made.lines("left-out.jsonl").items()}
+    assert reasons == {
+        **dict.fromkeys(("undocumented", "__init__", "__eq__"), "no docstring"),
+        "unused": "no passing test runs it",
+        "log": "its tests pass a wrong answer",
+    }
+    assert all(reason in made.answer.out for reason in reasons.values())
+
+
+def test_the_tree_is_stored_once_without_secrets_and_copies(made: Made) -> None:
+    tree = made.halo.directory / "mine/tree"
+    assert {str(file.relative_to(tree)): file.read_bytes() for file in tree.rglob("*") if file.is_file()} == FILES
+    assert "may be secret are not in the set: .env" in made.answer.err
+
+
+def test_the_prompt_has_the_file_and_its_imports_but_nothing_of_the_body_or_the_tests(made: Made) -> None:
+    prompt = made.lines("problems.jsonl")["shop.text.shout"]["prompt"]
+    assert "return tuple(text.split())" in prompt
+    assert 'def add(self, other):\n\t\t"""Add another amount to this one, and return the amount in \xa3."""' in prompt
+    assert not [word for word in ("ascii_lowercase", "a hint", "self.cents +=", SECRET) if word in prompt]
+
+
+def test_a_run_finds_the_environment_and_shows_what_is_marked(made: Made) -> None:
+    answers = {"shop.text.user": "def user():\n    return os.environ['SHOP_USER']", "shop.text.words": "No idea."}
+    lines = (json.dumps({"task_id": name, "solution": text}) for name, text in answers.items())
+    (made.halo.directory / "answers.jsonl").write_text("\n".join(lines))
+    answer = made.halo("benchmark", "score", "answers.jsonl", "--prompts", "mine")
+    assert "50.0%" in answer.out, answer.err
+    assert "problems ran in the answer's own process" in " ".join(answer.out.split())
+
+
+def test_a_second_try_from_python(made: Made, tmp_path: Path) -> None:
+    def model(messages: list[dict[str, str]]) -> str:
+        is_told = "test_shout" in messages[-1]["content"]
+        return "def shout(text):\n    return text.upper()" + " + '!'" * is_told
+
+    (tmp_path / "only.txt").write_text("shop.text.shout")
+    settings: dict[str, Any] = {"only": tmp_path / "only.txt", "output": tmp_path / "result.json"}
+    hf.run(model, str(made.halo.directory / "mine"), python=made.shop.environment, samples=1, tries=2, **settings)
+    assert json.loads(settings["output"].read_text())["pass_after_tries"] == {"1": 0.0, "2": 1.0}
+
+
+def test_the_judge_takes_its_problems(made: Made) -> None:
+    problem = next(p for p in load_problems(str(made.halo.directory / "mine")).problems if p.id == "shop.text.total")
+    with hf.Judge(python=made.shop.environment) as judge:
+        assert judge.batch([str(problem.solution)], [problem])[0].passed
+
+
+def test_a_set_from_elsewhere_asks_for_an_environment(made: Made, halo: CommandLine) -> None:
+    shutil.copytree(made.halo.directory / "mine", halo.directory / "theirs")
+    (halo.directory / "theirs/tree/README").write_text("another tree")
+    assert "add --python ENV" in halo("data", "check", "theirs").complaint
+
+
+def test_marked_problems_are_not_trained_on(made: Made, halo: CommandLine) -> None:
+    shutil.copytree(made.halo.directory / "mine/tree", halo.directory / "marked/tree")
+    (halo.directory / "marked/problems.jsonl").write_text(json.dumps(made.lines("problems.jsonl")["shop.text.user"]))
+    complaint = halo("raft", "train", "--model", "none", "--prompts", "marked").complaint
+    assert "no problem is left to train on" in complaint
+    assert "--allow-in-process" in complaint
+
+
+@pytest.mark.parametrize(
+    ("words", "cause"),
+    [
+        (("-o", "shop/tests"), "exists, and is no set from a repository"),
+        (("-o", "mine", "--tests", "tests"), "was made with other --tests; choose another -o, or replace it"),
+        (("-o", "new", "--since", "2025-01"), "git tracks no file there"),
+        (("-o", "new", "--tests", "absent"), "is not in the repository"),
+        (("-o", "new", "--tests", "src"), "pytest finds no tests"),
+    ],
+)
+def test_a_mistake_gets_one_line_and_nothing_is_written(made: Made, words: tuple[str, ...], cause: str) -> None:
+    before = made.lines("problems.jsonl")
+    answer = made.again(*words)
+    assert (answer.status, cause in answer.complaint) == (2, True), answer.err
+    assert made.lines("problems.jsonl") == before
+    assert not (made.halo.directory / "new").exists()
+
+
+def test_an_environment_that_lacks_something_gets_one_line(made: Made, halo: CommandLine) -> None:
+    write_files(halo.directory / "project", {**FILES, "src/shop/__init__.py": b"import absent\n"})
+    make_environment(halo.directory / "bare")
+    words = ("data", "from-repo", "project", "-o", "new", "--python")
+    assert halo(*words, "bare").complaint.endswith("bare/bin/python -m pip install pytest")
+    assert "No module named 'absent'" in halo(*words, str(made.shop.environment)).complaint
+
+
+@pytest.mark.skipif(shutil.which("git") is None, reason="needs git")
+def test_since_keeps_the_functions_whose_whole_body_is_newer(made: Made, halo: CommandLine) -> None:
+    project = halo.directory / "project"
+
+    def commit(day: str) -> None:
+        git = ["git", "-C", str(project), "-c", "user.name=a", "-c", "user.email=a@example.com"]
+        for words in (["init"], ["add", "."], ["commit", "-m", "work", f"--date={day}T12:00:00Z", "--no-gpg-sign"]):
+            subprocess.run([*git, *words], check=True, capture_output=True)
+
+    old = FILES["src/shop/text.py"].replace(b"tuple(text.split())", b"(*text.split(),)").replace(b"2 * item", b"item")
+    ignored = {".gitignore": b"_version.py\nnotes.txt\n", "notes.txt": b"private", "src/shop/secrets.json": b"{}"}
+    write_files(project, {**FILES, "src/shop/text.py": old, ".gitignore": ignored[".gitignore"]})
+    commit("2020-01-01")
+    write_files(project, FILES)
+    commit("2025-03-04")
+    write_files(project, ignored)
+    python = str(made.shop.environment)
+    assert halo("data", "from-repo", "project", "--python", python, "-o", "new", "--since", "2025-03").status == 0
+    (record,) = map(json.loads, (halo.directory / "new/problems.jsonl").read_text().splitlines())
+    assert (record["id"], record["date"]) == ("shop.text.words", "2025-03-04")
+    assert len(load_problems(str(halo.directory / "new"), since="2025-03-04").problems) == 1
+    tree = halo.directory / "new/tree"
+    assert {str(file.relative_to(tree)) for file in tree.rglob("*") if file.is_file()} == {*FILES, ".gitignore"}
