@@ -19,10 +19,15 @@ from halo_forge.errors import UserError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompting import chat_messages
 from halo_forge.problems.rows import read_row
+from halo_forge.raft import summary as raft_summary
+from halo_forge.raft.plan import RunPaths
+from halo_forge.raft.record import read_run
 from halo_forge.raft.summary import all_tries
+from halo_forge.report.raft_text import measure_table
 from halo_forge.result import Result
 from halo_forge.store.tries import with_histories
 from halo_forge.tracking.record import metrics_of
+from raft_summaries import summary
 from serving import Act, Body, error, serving
 
 RIGHT, WRONG, BROKEN = (f"```python\ndef f(x):\n    return {body}\n```" for body in ("x + 1", "None", "("))
@@ -298,3 +303,15 @@ def test_a_repair_is_trained_on_as_the_end_of_its_conversation(ready: CommandLin
     messages = chat_messages(read_row(PROBLEMS[2]).in_try(history), SamplingSettings())
     assert [message["content"] for message in messages[1::2]] == [BROKEN, WRONG]
     assert (messages[-1]["content"], last.sample.text) == (last.sample.feedback, RIGHT)
+
+
+def test_the_summary_of_a_training_has_the_rate_after_tries(two: CommandLine) -> None:
+    for name, model in (("baseline", "stubborn"), ("final", "docile")):
+        run(two, name, "-n", "1", "--tries", "2", command=(*RUN, "-m", f"scripted:{model}.jsonl"))
+    tests = raft_summary._tests(RunPaths(two.directory), {problem["id"]: problem["id"] for problem in MANY})
+    differences = tests["differences"]["final - baseline"]
+    assert (differences["pass_at_1"]["value"], differences["pass_after_2_tries"]["value"]) == (0, 1)
+    assert tests["final"]["tokens"] == 160
+    shown = read_run({**summary(), "test": tests})
+    row = next(row for row in measure_table(shown) if row["test problems"].value == "pass after 2 tries")
+    assert (row["baseline"].value, row["final"].value) == ("0.0%", "100.0%")
