@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import json
+import os
 import shutil
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -39,6 +40,7 @@ class Machine:
     files: dict[str, bytes] = field(default_factory=dict)
     asked: list[str] = field(default_factory=list)
     address: str = ""
+    path: str = os.environ["PATH"]
 
     def __call__(self, *words: str) -> Answer:
         home = self.halo.directory
@@ -50,7 +52,7 @@ class Machine:
             "CARGO_HOME": home / "cargo",
             "npm_config_cache": home / "npm",
         }
-        env |= {"CARGO_NET_OFFLINE": "false"}
+        env |= {"CARGO_NET_OFFLINE": "false", "PATH": self.path}
         addresses = dict.fromkeys(("HALO_FORGE_MAVEN_URL", "npm_config_registry", "NPM_CONFIG_REGISTRY"), self.address)
         return self.halo(*words, env={name: str(value) for name, value in (env | addresses).items()})
 
@@ -113,6 +115,17 @@ def test_setup_runs_in_the_sandbox_and_its_failure_stops_a_run(machine: Machine,
     assert machine.prepare(problem({"setup": f"touch {tmp_path}/written"}, ":")).status == 3
     assert not (tmp_path / "written").exists()
     assert "the command 'setup' failed: exit status 1" in machine(*SCORE).complaint
+
+
+@pytest.mark.skipif(not Path("/usr/bin/node").exists(), reason="needs the system's node")
+def test_commands_get_the_users_own_tool_and_not_the_systems(machine: Machine, tmp_path: Path) -> None:
+    own = tmp_path / "tools/bin/node"
+    own.parent.mkdir(parents=True)
+    own.write_text("#!/bin/sh\necho own\n")
+    own.chmod(0o755)
+    machine.path = f"{own.parent}:{machine.path}"
+    machine.prepare(problem({}, '[ "$(node)" = own ]'))
+    assert machine.passes()
 
 
 @pytest.mark.skipif(shutil.which("npm") is None, reason="needs npm")

@@ -25,7 +25,7 @@ from halo_forge.dependencies.store import Dependency, DependencyError
 from halo_forge.errors import JudgeError, quote
 from halo_forge.project import Project
 from halo_forge.sandbox.base import Command, ResourceLimits
-from halo_forge.sandbox.environment import MEBIBYTE, speedups_enabled
+from halo_forge.sandbox.environment import MEBIBYTE, PATH, speedups_enabled
 from halo_forge.types import Execution, Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.verifiers.caches import cache_error
@@ -156,6 +156,8 @@ class ProjectVerifier:
     def _execute(self, command: Command, dependencies: Sequence[Dependency]) -> Execution:
         """Run a command that sees all tools, and these dependencies."""
         tools, path = self._tools()
+        # The system's directories come last, so that a command gets the compiler whose version the run records.
+        path = ":".join(sorted(path.split(":"), key=PATH.split(":").__contains__))
         python = self._python
         if python.packages is not None:
             path = f"{python.executable.parent}:{path}"
