@@ -163,3 +163,9 @@ def test_what_is_not_plain_is_referred_to() -> None:
     assert held[0] is thing
     back = decode({"yours": 7}, Reference)
     assert (back.tag, back.number) == ("yours", 7)
+
+
+def test_the_views_of_an_ordered_dict_arrive_as_those_of_a_dict() -> None:
+    ordered = collections.OrderedDict(a=1)
+    for view in (ordered.keys(), ordered.values(), ordered.items()):
+        assert list(decode(encode(view, pytest.fail), pytest.fail)) == list(view)

@@ -115,7 +115,7 @@ class ProjectCopies(Copies):
         found: object = sys.modules.get(module)
         for name in names:
             found = getattr(found, name, None)
-        return f"{module}:{value.__qualname__}" if found is value else None
+        return f"{module}:{'.'.join(names)}" if found is value else None
 
     def _is_sentinel(self, value: Any) -> bool:
         """Whether an object has nothing but its identity."""
