@@ -9,8 +9,8 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
+from fnmatch import fnmatchcase
 from functools import cached_property
-from pathlib import PurePosixPath
 
 
 @dataclass(frozen=True)
@@ -105,4 +105,6 @@ def is_inside(path: str) -> bool:
 
 def matches(path: str, pattern: str) -> bool:
     """Whether a path is `pattern`, or fits it. Brackets are plain text, because web projects have them in names."""
-    return path == pattern or PurePosixPath("/", path).match("/" + pattern.replace("[", "[[]").replace("?", "[?]"))
+    if "*" not in pattern or path.count("/") != pattern.count("/"):
+        return path == pattern
+    return fnmatchcase(path, pattern.replace("[", "[[]").replace("?", "[?]"))

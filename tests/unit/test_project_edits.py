@@ -157,6 +157,7 @@ def test_a_file_as_windows_saves_it_can_be_edited() -> None:
         (f"../src/a.py\n```\n{NEW}```", "changes '../src/a.py'"),
         (f"/src/a.py\n```\n{NEW}```", "changes '/src/a.py'"),
         (f"src/../tests/test_a.py\n```\n{NEW}```", "but only src/a.py, src/b.py may be written"),
+        ("b.py\n```\n" + "x\n" * 50_000, "more than 50000 lines"),
         ("b.py\n" + edit("", "x\n") * 1001, "more than 1000"),
     ],
     ids=lambda value: value[:30],

@@ -1,7 +1,7 @@
 """Finds the changes in an answer: whole files, search-and-replace blocks, and the hunks of unified diffs.
 
-A change has the name that the answer gives it, which may be no path of the project; `edits` decides that. Each line is
-looked at a fixed number of times, because this runs outside the sandbox.
+A change has the name that the answer gives it, which may be no path of the project; `edits` decides that. The size of
+an answer is limited, because this runs outside the sandbox.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import pairwise
 
+MAX_LINES, MAX_BLOCKS = 50_000, 1000
 _LONGEST_LABEL = 500  # characters
 _FENCE = re.compile(r"(?P<indent>[ \t]*+)(?P<mark>`{3,}+|~{3,}+)(?P<info>[^`]*+)")
 _SEARCH = re.compile(r"\s*+(?:<{5,9}|-{5,9}) ?SEARCH>?\s*")
@@ -21,7 +22,7 @@ _PATH = r"[\w./\\@+\[\]-]+"
 # A path alone on its line, with what models put around it: "### 1. **File: `src/a.c`** (updated):" or "// a.c"
 _LABEL = re.compile(
     r"(?:[\s#*>`\"'-]|//|/\*|<!--|\d+[.)]\s)*+(?i:(?:(?:updated|new|modified) )?(?:file ?(?:name|path)?|path)\b"
-    rf"[\s:=*`\"']++)?(?P<path>{_PATH}?)(?:[\s:*`\"']|\*/|-->|\([^()]*\))*"
+    rf"[\s:=*`\"']++)?(?P<path>{_PATH}+)(?:[\s:*`\"']|\*/|-->|\([^()]*+\))*+"
 )
 _HAS_ENDING = re.compile(r"\w\.[A-Za-z]\w{0,9}$")
 _NOT_A_FILE = frozenset({"bash", "sh", "shell", "console", "text", "txt", "plaintext", "output"})  # tags of fences
@@ -54,9 +55,12 @@ def find_changes(answer: str, knows: Knows) -> list[Change]:
     """The changes in an answer without its thinking, in their order.
 
     Raises:
-        BadEdit: a search-and-replace block is not complete.
+        BadEdit: a search-and-replace block is not complete, or the answer is past a limit.
     """
-    lines, changes = answer.split("\n"), list[Change]()
+    lines, changes = answer.split("\n", MAX_LINES), list[Change]()
+    fences, searches = (sum(1 for line in lines if mark.fullmatch(line)) for mark in (_FENCE, _SEARCH))
+    if len(lines) > MAX_LINES or max(fences // 2, searches, answer.count("\n@@")) > MAX_BLOCKS:
+        raise BadEdit(f"the answer has more than {MAX_LINES} lines or more than {MAX_BLOCKS} blocks")
     at, before = 0, ""  # the last line of prose
     while at < len(lines):
         fence = _FENCE.fullmatch(lines[at])
@@ -99,7 +103,7 @@ def _dedented(lines: list[str], indent: str) -> list[str]:
 
 
 def _of_block(body: list[str], info: str, before: str, knows: Knows) -> Iterator[Change]:
-    words = re.split(r"[\s:=\"']+", info[:_LONGEST_LABEL])
+    words = re.split(r"[\s:=\"']+", info[:_LONGEST_LABEL])[:4]
     name = next(filter(None, (_name(text, knows) for text in (*words, before))), None)
     if any(map(_SEARCH.fullmatch, body)):
         yield from _replacements(body, name or _mentioned(before, knows), knows)

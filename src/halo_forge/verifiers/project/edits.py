@@ -6,9 +6,10 @@ name, and a SEARCH text may differ from the file in white space at the ends of l
 
 from __future__ import annotations
 
+import posixpath
 import re
+from collections import defaultdict
 from collections.abc import Mapping
-from pathlib import PurePosixPath
 
 from halo_forge.errors import quote
 from halo_forge.project import Project, is_inside
@@ -17,7 +18,6 @@ from halo_forge.verifiers.extract import MAX_CHARACTERS, THINKING_CUT, Refusal, 
 from halo_forge.verifiers.extract.turn import without_special_tokens
 from halo_forge.verifiers.project.answers import BadEdit, Change, find_changes
 
-MAX_CHANGES = 1000
 _DEFINITION = re.compile(r"^(?:(?:pub|public|export|default|async|final) )*(?:def|class|func|fn|function) (\w+)", re.M)
 
 Files = dict[str, str]
@@ -57,8 +57,6 @@ def _apply(problem: Problem, before: Files, text: str, form: SampleForm) -> File
 def _chosen(problem: Problem, answer: str, editor: _Editor) -> list[Change]:
     """The changes that the answer means. Blocks without a clear name count only for files that have no other."""
     found = find_changes(answer, editor.knows)
-    if len(found) > MAX_CHANGES:
-        raise BadEdit(f"the answer has more than {MAX_CHANGES} blocks")
     named = [change for change in found if not change.is_guess]
     written = {editor.resolve(change.name) for change in named if change.name is not None}
     if any(change.search is not None for change in named) or editor.only_file in written:
@@ -84,6 +82,9 @@ class _Editor:
         self._paths = {*project.paths(), *files}
         named = (pattern for pattern in project.editable if "*" not in pattern)
         self._editable = sorted({*named, *filter(project.is_editable, self._paths)})
+        self._by_name = defaultdict[str, list[str]](list)
+        for path in self._editable:
+            self._by_name[path.rpartition("/")[2]].append(path)
         self._allowed = f"only {', '.join(project.editable)} may be written"
         self.only_file = self._editable[0] if len(self._editable) == 1 else None
 
@@ -95,7 +96,7 @@ class _Editor:
         """Whether a name stands for a file that may be edited. Any word fits a pattern such as ``src/*``."""
         path = self.resolve(name)
         return self._project.is_editable(path) and (
-            path in self._editable or re.search(r"^\S+\.\w+$", name) is not None
+            path in self._project.editable or path in self._paths or re.search(r"^[^ ]+\.\w++$", name) is not None
         )
 
     def resolve(self, name: str) -> str:
@@ -103,8 +104,9 @@ class _Editor:
         name = name.replace("\\", "/").removeprefix("./")
         if name in self._paths or not is_inside(name) or self._project.is_editable(name):
             return name
-        fitting = [path for path in self._editable if path.endswith(f"/{name}") or name.endswith(f"/{path}")]
-        beside = {str(PurePosixPath(pattern).parent / name) for pattern in self._project.editable}
+        alike = self._by_name.get(name.rpartition("/")[2], ())
+        fitting = [path for path in alike if path.endswith(f"/{name}") or name.endswith(f"/{path}")]
+        beside = {posixpath.join(posixpath.dirname(pattern), name) for pattern in self._project.editable}
         fitting = fitting or [path for path in beside if "*" not in path and self._project.is_editable(path)]
         return fitting[0] if len(fitting) == 1 else name
 
