@@ -104,7 +104,7 @@ def test_the_fastest_engine_for_weights(
     installed: set[str], gpu: bool, engine: str, otherwise: str | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """What is installed here, and what is built in, can't be changed for a test: it is told to be so."""
-    monkeypatch.setattr(registry, "find_spec", lambda name: name if name in installed else None)
+    monkeypatch.setattr("halo_forge.models.packages.find_spec", lambda name: name if name in installed else None)
     monkeypatch.setattr(registry, "_has_gpu", lambda: gpu)
     source = find_model("org/some-model")
     assert (source.engine, source.otherwise) == (engine, otherwise)

@@ -25,8 +25,8 @@ from halo_forge.errors import ModelError, first_line
 from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.gguf import read_header
 from halo_forge.models.llamacpp import same_tokens
+from halo_forge.models.packages import require_packages
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.registry import require_packages
 
 _log = logging.getLogger(__name__)
 

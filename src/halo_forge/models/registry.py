@@ -10,11 +10,10 @@ from __future__ import annotations
 import logging
 import os
 import shutil
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from importlib import import_module
 from importlib.metadata import entry_points
-from importlib.util import find_spec
 from pathlib import Path
 
 from halo_forge.errors import EngineUnfit, ModelError, did_you_mean, pip_install
@@ -22,6 +21,7 @@ from halo_forge.models.base import GGUF_ENGINES, OFF, Sampler, SamplingSettings,
 from halo_forge.models.built_in import MODELS, BuiltInModel, cached
 from halo_forge.models.directories import is_hub_id, model_directory, models_in, short_name
 from halo_forge.models.openai.address import EXAMPLE, Address, api_key, parse_addresses
+from halo_forge.models.packages import not_installed
 from halo_forge.models.unused_gpu import unused_gpu
 
 _log = logging.getLogger(__name__)
@@ -143,33 +143,9 @@ ENGINES: Mapping[str, Callable[[EngineRequest], Sampler]] = {
 }
 
 
-def not_installed(packages: Iterable[str]) -> list[str]:
-    """Those of `packages` that are not installed; nothing is imported."""
-
-    def is_installed(name: str) -> bool:
-        try:
-            return find_spec(name) is not None
-        except ModuleNotFoundError:  # an import hook may raise it
-            return False
-
-    return [name for name in packages if not is_installed(name)]
-
-
 def missing_for(engine: str) -> list[str]:
     """The packages that an engine of `EXTRAS` needs and that are not installed."""
     return not_installed(EXTRAS[engine])
-
-
-def require_packages(packages: Iterable[str], what: str) -> None:
-    """Raise `ModelError` if packages for training, or for the conversion of weights, are not installed.
-
-    The message begins with `what`, such as ``training needs``.
-    """
-    if names := not_installed(packages):
-        raise ModelError(
-            f"{what} {', '.join(names)}; run: {pip_install('halo-forge[train]')} (without a GPU, install the CPU build "
-            "of torch first)"
-        )
 
 
 def engine_names() -> list[str]:

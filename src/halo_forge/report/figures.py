@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.comparison.resources import TradeOff
 from halo_forge.errors import UserError, pip_install
-from halo_forge.models.registry import not_installed
+from halo_forge.models.packages import not_installed
 from halo_forge.report.chart_data import Curve, OutcomeCounts, curves, outcome_bars, results_by_model
 from halo_forge.report.resource_text import score_title
 from halo_forge.results.beside import Evidence

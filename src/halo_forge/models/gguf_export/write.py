@@ -25,7 +25,7 @@ from halo_forge.errors import ModelError, first_line
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, short_name
 from halo_forge.models.gguf_export.tokenizer import Vocabulary, add_tokenizer
 from halo_forge.models.llamacpp import same_tokens
-from halo_forge.models.registry import require_packages
+from halo_forge.models.packages import require_packages
 
 Array = np.ndarray[Any, Any]
 
