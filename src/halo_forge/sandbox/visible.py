@@ -26,6 +26,7 @@ _HIDDEN = (
     "local/lib64/python3*/site-packages",
     "local/lib/python3*/dist-packages",
 )
+_OF_GO = "runtime/proc.go"  # marks the `src` that is Go's standard library, without which it compiles nothing
 
 
 def hidden_below(visible: Path) -> list[Path]:
@@ -33,4 +34,5 @@ def hidden_below(visible: Path) -> list[Path]:
     own = Path(halo_forge.__file__).parents[1]
     candidates = [own, *(found for pattern in _HIDDEN for found in visible.glob(pattern))]
     real = {Path(os.path.realpath(path)) for path in candidates}
-    return sorted(path for path in real if path.is_relative_to(visible) and path.is_dir())
+    hidden = (path for path in real if path.is_relative_to(visible) and path.is_dir())
+    return sorted(path for path in hidden if not os.path.exists(path / _OF_GO))
