@@ -5,10 +5,12 @@ from typing import Any
 
 import pytest
 
-from halo_forge.rewards.episodes import last_code
+from halo_forge.problems.rows import read_row
+from halo_forge.rewards.episodes import last_code, to_judge
 from halo_forge.rewards.queries import answer_of
-from halo_forge.types import Language, Problem
+from halo_forge.types import Language, Problem, Sample
 from halo_forge.verifiers.extract import extract_code
+from halo_forge.verifiers.project.edits import edited_files
 
 PROBLEM = Problem("p", "", Language.PYTHON, tests="assert add(1, 2) == 3")
 FIRST, LAST, FOREIGN = (f'def add(a, b):\n    """Add."""\n    return {value}\n' for value in ("0", "a + b", "3"))
@@ -119,3 +121,10 @@ def test_the_prompt_is_found_however_the_tokenizer_spelt_it(decoded: str, answer
 
 def test_a_completion_keeps_its_indentation() -> None:
     assert answer_of('def é(a):\n    """One."""\n    return 1', 'def e\u0301(a):\n    """One."""\n') == "    return 1"
+
+
+def test_in_a_project_the_edits_of_earlier_turns_stay() -> None:
+    problem = read_row({"project": {"editable": ["a.py", "b.py"], "test": "true", "expected_tests": "t"}})
+    turns = ["a.py\n```\na = 1\n```", "b.py\n```\nb = 2\n```", "That is all."]
+    answer, later = to_judge([{"role": "assistant", "content": turn} for turn in turns], problem)
+    assert edited_files(later, Sample("-", 0, answer)) == {"a.py": "a = 1\n", "b.py": "b = 2\n"}

@@ -28,7 +28,7 @@ from halo_forge.judge import Judge
 from halo_forge.judge.client import default_workers
 from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
 from halo_forge.problems.rows import JUDGING_KEYS, TEST_COLUMNS, has_tests, row_of
-from halo_forge.rewards.episodes import Text, last_code
+from halo_forge.rewards.episodes import Text, to_judge
 from halo_forge.rewards.queries import answer_of
 from halo_forge.rewards.settings import Settings
 from halo_forge.types import JSONObject, Outcome, Problem, Verdict
@@ -150,8 +150,7 @@ class _Batch:
         batch = cls(rows, {}, {}, settings)
         for position, (episode, row) in enumerate(zip(episodes, rows, strict=True)):
             if has_tests(row):
-                batch.problems[position] = settings.problem(row)
-                batch.answers[position] = last_code(episode, batch.problems[position])
+                batch.answers[position], batch.problems[position] = to_judge(episode, settings.problem(row))
         return batch
 
     @classmethod

@@ -13,10 +13,11 @@ import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 from halo_forge.thinking import answer_start
-from halo_forge.types import Language, Problem
+from halo_forge.types import Language, Problem, Turn
 from halo_forge.verifiers.extract import extract_code
 
 Text = str | Sequence[Mapping[str, Any]]
@@ -41,6 +42,7 @@ _ASSISTANT_BEGINS = re.compile(
 _BARE_ASSISTANT = re.compile(r"(?<![ \t])(?:assistant|model)\n")  # not the last word of a sentence
 _TO_THE_USER = re.compile(r"\A ?to=user<\|message\|>")
 _FENCE = re.compile(r"^[ \t]*+`{3,}", re.MULTILINE)
+_EDITS = re.compile(r"^[ \t]*+(?:`{3}|[<-]{5,9} ?SEARCH)", re.MULTILINE)
 
 _CODE_ARGUMENTS = ("code", "source", "source_code", "program", "solution", "script", "file_text", "content")
 _NAME = f"(?:{'|'.join(_CODE_ARGUMENTS)})"
@@ -58,9 +60,17 @@ _ARGUMENT = re.compile(
 _DEFINITION = re.compile(r"^(?:(?:async )?def|class) +(\w+)|^(\w+) *= *lambda\b", re.MULTILINE)
 
 
+def to_judge(episode: Text, problem: Problem) -> tuple[str, Problem]:
+    """The answer and its problem. In a project, the edits of earlier turns stay, so they become the history."""
+    if problem.project is None:
+        return last_code(episode, problem), problem
+    *earlier, last = [part for part in _parts(episode) if _EDITS.search(part)] or [last_code(episode, problem)]
+    return last, replace(problem, history=tuple(Turn(part, "") for part in earlier))
+
+
 def last_code(episode: Text, problem: Problem) -> str:
     """The part of an episode to judge. Where functions are tested, a later call or test does not replace them."""
-    parts = list(_parts_of_text(episode) if isinstance(episode, str) else _parts_of_messages(episode))
+    parts = list(_parts(episode))
     if len(parts) < 2:
         return "".join(parts)
     programs = [(part, code) for part in reversed(parts) if (code := extract_code(part, problem.language))]
@@ -73,6 +83,10 @@ def _defines(code: str, problem: Problem) -> bool:
     """Whether code defines a name that the tests use."""
     used = {*re.findall(r"\w+", f"{problem.tests} {problem.entry_point}")}
     return any((found[1] or found[2]) in used for found in _DEFINITION.finditer(code))
+
+
+def _parts(episode: Text) -> Iterator[str]:
+    return _parts_of_text(episode) if isinstance(episode, str) else _parts_of_messages(episode)
 
 
 def _parts_of_messages(messages: Sequence[Mapping[str, Any]]) -> Iterator[str]:

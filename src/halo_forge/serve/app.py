@@ -29,7 +29,7 @@ from halo_forge.errors import ToolchainError, UserError
 from halo_forge.judge import Judge
 from halo_forge.project import Tree, is_inside
 from halo_forge.rewards import answer_of, problem_of
-from halo_forge.rewards.episodes import last_code
+from halo_forge.rewards.episodes import to_judge
 from halo_forge.rewards.settings import Settings
 from halo_forge.serve import run_code
 from halo_forge.serve.programs import Programs
@@ -243,8 +243,8 @@ class JudgeServer:
 
     async def _rewards(self, answers: list[str], labels: list[Any]) -> list[float]:
         rewards = []
-        problems = [Settings().problem(problem_of(label)) for label in labels]
-        for verdict in await self._verdicts("/get_reward", list(map(last_code, answers, problems)), problems):
+        pairs = list(map(to_judge, answers, (Settings().problem(problem_of(label)) for label in labels)))
+        for verdict in await self._verdicts("/get_reward", [one[0] for one in pairs], [one[1] for one in pairs]):
             if verdict.score is None:
                 raise _NoVerdict(verdict.detail)
             rewards.append(verdict.score)
