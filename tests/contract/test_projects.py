@@ -139,6 +139,11 @@ def test_a_project_that_does_not_work_is_not_the_model_s_failure(
     assert words in verdict.detail.splitlines()[0]
 
 
+def test_an_answer_that_breaks_the_tests_like_the_stub_fails(judges: Judges) -> None:
+    not_loaded = r"printf 'not ok 1 - a.py\nnot ok 2 - b.py\n' >$REPORT; exit 2"
+    assert of_c(judges, RIGHT, {**C, "test": not_loaded}).outcome is Outcome.RUNTIME_ERROR
+
+
 def test_a_tree_arrives_whole_but_for_what_is_replaced(both: Judges, tmp_path: Path) -> None:
     (tmp_path / "deep/ä b").mkdir(parents=True)
     for number in range(400):  # more than a program may have descriptors

@@ -145,8 +145,9 @@ class ProjectVerifier:
     def _faults_untouched(self, problem: Problem) -> set[str]:
         with self._locks[problem.hash]:
             if problem.hash not in self._faults:
-                project = _project(problem)
-                self._faults[problem.hash] = _signs_of_a_fault(self._run(problem, {}), project, project.expected_tests)
+                project, run = _project(problem), self._run(problem, {})
+                is_whole = len(run.tests) >= len(project.expected_tests)
+                self._faults[problem.hash] = _signs_of_a_fault(run, project, project.expected_tests, is_whole=is_whole)
         return self._faults[problem.hash]
 
     def _run(self, problem: Problem, changed: Mapping[str, str]) -> TestRun:
@@ -235,13 +236,16 @@ def _verdict(
     )
 
 
-def _signs_of_a_fault(run: TestRun, project: Project, expected: Sequence[str]) -> set[str]:
-    """What in a run may be the fault of the machine or of the problem, in words."""
+def _signs_of_a_fault(run: TestRun, project: Project, expected: Sequence[str], *, is_whole: bool = False) -> set[str]:
+    """What in a run may be the fault of the machine or of the problem, in words.
+
+    A test that did not run is a sign only if the run succeeded or `is_whole`. Otherwise the code may have ended it.
+    """
     missing = messages.missing_names(f"{run.output}\n{run.report}")
     signs = {f"{quote(name)} is missing" for name in missing if not _is_for_the_answer(name, project)}
     if run.execution.exit_code == 0 and not run.tests:
         signs.add("its command 'test' writes no report of a test to $REPORT")
-    elif run.execution.exit_code == 0 or len(run.tests) >= len(expected) > 1:  # so it has not ended early
+    elif run.execution.exit_code == 0 or is_whole:
         absent = (test for test in results_of(expected, run.tests) if test.status in (Status.MISSING, Status.SKIPPED))
         signs |= {f"the test {quote(test.name)} is not run" for test in absent}
     return signs
