@@ -46,6 +46,8 @@ def edit(search: str, replace: str) -> str:
         "Filename: a.py",
         "Here is the new version of `a.py`:",
         "I changed src/a.py.",
+        "### 1. Update `src/a.py`\n\nA list can do all of it:",
+        "**src/a.py**\nA list can do all of it.\n\nSo:",
         "```\nsrc/a.py\n```",
         "<think>src/b.py\n```\nno\n```</think>\nsrc/a.py",
     ],
@@ -74,6 +76,13 @@ def test_the_last_version_of_a_file_counts_and_an_excerpt_does_not() -> None:
 def test_commands_and_examples_beside_the_files_are_left_out() -> None:
     answer = f"a.py\n```python\n{NEW}```\nRun b.py:\n```bash\npython b.py\n```\n**demo.py**\n```python\nprint(1)\n```"
     assert files(f"{answer}\nsetup.cfg\n```\n[x]\n```") == {"src/a.py": NEW}
+
+
+@pytest.mark.parametrize("between", ["b.py stays.\nUse it so:", "## b.py\nIt stays.\n## Example\nUse it so:"])
+def test_a_heading_names_only_the_first_block_of_its_section(between: str) -> None:
+    example = "```python\n" + "print(Stack())\n" * 9 + "```\n"
+    answer = f"## Fix a.py\nWith a list:\n```python\n{NEW}```\nTry:\n{example}{between}\n{example}"
+    assert files(answer) == {"src/a.py": NEW}
 
 
 def test_a_block_in_a_list_loses_the_list_s_indentation() -> None:

@@ -42,7 +42,7 @@ class Change:
     Attributes:
         name: ``None`` if the answer does not say which file.
         search: the text that it replaces; ``None`` for the whole file.
-        is_guess: whether the name is only mentioned in the sentence before the block, which may be an excerpt.
+        is_guess: whether the name is only in the sentence or the heading before the block, which may be an excerpt.
     """
 
     name: str | None
@@ -62,20 +62,24 @@ def find_changes(answer: str, knows: Knows) -> list[Change]:
     if len(lines) > MAX_LINES or max(fences // 2, searches, answer.count("\n@@")) > MAX_BLOCKS:
         raise BadEdit(f"the answer has more than {MAX_LINES} lines or more than {MAX_BLOCKS} blocks")
     at, before = 0, ""  # the last line of prose
+    topic = None  # the file that the last heading names, until a block has followed it
     while at < len(lines):
         fence = _FENCE.fullmatch(lines[at])
         if _SEARCH.fullmatch(lines[at]):
             change, at = _replacement(lines, at, _name(before, knows) or _mentioned(before, knows))
             changes.append(change)
-            before = ""
+            before, topic = "", None
         elif fence is None:
+            if lines[at].startswith(("#", "**")) or _name(lines[at], knows):
+                topic = _mentioned(lines[at], knows)
             before = before if _SAYS_NOTHING.fullmatch(lines[at]) else lines[at]
             at += 1
         else:
             end = _closing(lines, at, fence)
             body = _dedented(lines[at + 1 : end], fence["indent"])
-            found = list(_of_block(body, fence["info"].strip(), before, knows))
+            found = list(_of_block(body, fence["info"].strip(), before, topic, knows))
             changes += found
+            topic = None
             at, before = end + 1, "" if found else "".join(body)  # a path may have a fence of its own
     return changes
 
@@ -102,7 +106,7 @@ def _dedented(lines: list[str], indent: str) -> list[str]:
     return [line.removeprefix(indent) for line in lines] if is_indented else lines
 
 
-def _of_block(body: list[str], info: str, before: str, knows: Knows) -> Iterator[Change]:
+def _of_block(body: list[str], info: str, before: str, topic: str | None, knows: Knows) -> Iterator[Change]:
     words = re.split(r"[\s:=\"']+", info[:_LONGEST_LABEL])[:4]
     name = next(filter(None, (_name(text, knows) for text in (*words, before))), None)
     if any(map(_SEARCH.fullmatch, body)):
@@ -116,7 +120,7 @@ def _of_block(body: list[str], info: str, before: str, knows: Knows) -> Iterator
     elif name is not None:
         yield Change(name, _joined(body))
     elif words[0].lower() not in _NOT_A_FILE:
-        yield Change(_mentioned(before, knows), _joined(body), is_guess=True)
+        yield Change(_mentioned(before, knows) or topic, _joined(body), is_guess=True)
 
 
 def _commented_files(body: list[str], knows: Knows) -> Iterator[Change]:
