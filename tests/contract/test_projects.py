@@ -16,6 +16,7 @@ from halo_forge.problems.rows import read_row
 from halo_forge.sandbox.base import Tier
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.types import Limits, Outcome, Sample, Verdict
+from halo_forge.verifiers.project.messages import compiler_errors
 from halo_forge.verifiers.verdict import judge
 from judging import Judges
 
@@ -111,6 +112,16 @@ def test_the_model_is_told_its_own_errors_and_nothing_of_the_tests(judges: Judge
     )
     assert SECRET in forged.detail
     assert SECRET not in str(forged.errors)
+
+
+def test_a_syntax_error_is_told_once_and_without_what_pytest_prints_after_it() -> None:
+    project = read_row({"project": {**C, "editable": ["a.py"]}}).project
+    assert project is not None
+    error = "E     File \"a.py\", line 4\nE       def f()\nE              ^\nE   SyntaxError: expected ':'"
+    output = (
+        f"{error}\n=== test session starts ===\n{error}\n--- Captured stdout ---\n{SECRET}\n=== 1 error in 0.58s ==="
+    )
+    assert compiler_errors(output, project) == error
 
 
 def test_the_reference_names_the_expected_tests(both: Judges) -> None:

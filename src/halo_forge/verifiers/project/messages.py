@@ -22,6 +22,7 @@ _MISSING = re.compile(
 )
 _PLACE = re.compile(r"(?:^|(?<=[\s(\"]))(?:\./)?([\w./+-]++)(?::\d|\", line \d|: .* \(\d+:\d+\))")
 _STARTS_MESSAGE = re.compile(r"(?:error|warning|note|help)\b|(?:E? +File \"| *SyntaxError: \S+: )|[\w./+-]+:(?:\d|\()")
+_ENDS_MESSAGE = re.compile(r"E +(?:Syntax|Indentation|Tab)Error: ")  # pytest goes on without a blank line
 _COMPLAINT = re.compile(
     r"(?:[\w./+-]+:[\d:]* )?(?:fatal )?error\b|[\w./+-]+\.go:\d+:\d+: |.*undefined reference| +symbol: "
     r"|E? *(?:Syntax|Indentation|Tab|Import|ModuleNotFound)Error: "
@@ -53,8 +54,8 @@ def compiler_errors(output: str, project: Project) -> str:
     A message about editable files is whole. Of any other, only the line that names the error is kept, without its
     strings and numbers: it tells the model what the tests call, but not with which values.
     """
-    kept = []
-    for lines in _messages(output[:_MOST_READ]):
+    kept: list[str] = []
+    for lines in dict.fromkeys(map(tuple, _messages(output[:_MOST_READ]))):  # the report may repeat the output
         places = [path for line in lines for path in _PLACE.findall(line[:500])]
         if places and all(map(project.is_editable, places)):
             kept += lines
@@ -67,7 +68,7 @@ def _messages(output: str) -> Iterator[list[str]]:
     """The lines of each message, with the source that it quotes. rustc's may have several places."""
     lines: list[str] = []
     for line in output.splitlines():
-        if not line.strip() or _STARTS_MESSAGE.match(line):
+        if not line.strip() or _STARTS_MESSAGE.match(line) or (lines and _ENDS_MESSAGE.match(lines[-1])):
             yield lines
             lines = []
         lines += [line] if line.strip() else []
