@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
-from halo_forge.errors import ResultFileError, StoreError
+from halo_forge.errors import ResultFileError, StoreError, pluralise
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.result import Result
@@ -61,7 +61,7 @@ def deliver(
         for reason, count in Counter(detail.partition("\n")[0] for detail in errors).most_common(_REASONS):
             listener(Note(f"not judged, {count}: {reason}"))
         advice = f"fix the cause, or ask halo-forge doctor; {go_on}"
-        listener(Note(f"{result.all_unscored} samples could not be judged; {advice}"))
+        listener(Note(f"{pluralise(result.all_unscored, 'sample')} could not be judged; {advice}"))
     return result
 
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.comparison import Leaderboard, leaderboard
-from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ResultFileError, SuiteFailed
+from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ResultFileError, SuiteFailed, pluralise
 from halo_forge.models.function import ModelFunction
 from halo_forge.result import Result
 from halo_forge.results import load_results
@@ -109,7 +109,7 @@ def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tup
         return None, str(error)
     if result.all_missing:
         return None, f"{result.all_missing} samples are missing"
-    failure = f"{result.all_unscored} samples could not be judged" if result.all_unscored else None
+    failure = f"{pluralise(result.all_unscored, 'sample')} could not be judged" if result.all_unscored else None
     return (result if result.total else None), failure
 
 
