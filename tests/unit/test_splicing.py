@@ -85,6 +85,14 @@ def test_of_a_property_the_function_with_the_same_decorator_is_taken() -> None:
     assert "KeyError" not in text
 
 
+@pytest.mark.parametrize("margin", ["", "    "])
+def test_a_body_need_not_return(margin: str) -> None:
+    file = 'def push(items, item):\n    """Add it."""\n    raise NotImplementedError\n'
+    assert ast.unparse(splice(file, 1, f"{margin}items.append(item)")).endswith('"""\n    items.append(item)')
+    with pytest.raises(NoFunction):
+        splice(file, 1, "push([], 1)")
+
+
 def test_an_answer_with_another_function_has_none() -> None:
     with pytest.raises(NoFunction, match="does not define area"):
         splice(FILE, LINE, "def volume(self):\n    return 27\nprint(volume(None))")

@@ -66,7 +66,7 @@ def _merge(module: ast.Module, classes: list[ast.ClassDef], blank: Function, par
     statements = [part for node in parsed for part in (_indented(node) or [node])]
     if found := _answering(statements, classes, blank):
         its_classes, function = found
-    elif body := _body(parsed):
+    elif body := _body(parsed, blank):
         its_classes, function = [], type(blank)(**{**dict(ast.iter_fields(blank)), "body": body})
         statements = [node for node in statements if node not in body]
     else:
@@ -105,12 +105,14 @@ def _answering(
     return max(reversed(named), key=fit, default=None)
 
 
-def _body(parsed: list[ast.stmt]) -> list[ast.stmt]:
+def _body(parsed: list[ast.stmt], blank: Function) -> list[ast.stmt]:
     """The statements of an answer that is only the function's body; otherwise none."""
     body = (parsed and _indented(parsed[0])) or parsed
     loose = [node for node in body if not isinstance(node, (*_DEFINITIONS, *_IMPORTS))]
     returns = any(isinstance(part, (ast.Return, ast.Yield, ast.YieldFrom)) for node in loose for part in ast.walk(node))
-    return body if returns or (loose and body is not parsed) else []
+    # A function that changes its arguments returns nothing.
+    acts = not any(isinstance(node, _DEFINITIONS) for node in body) and _used(loose) & _used([blank.args])
+    return body if returns or acts or (loose and body is not parsed) else []
 
 
 def _add_needed(module: ast.Module, anchor: ast.stmt, answered: list[ast.stmt], offered: list[ast.stmt]) -> None:
