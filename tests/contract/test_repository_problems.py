@@ -17,6 +17,7 @@ from halo_forge.sandbox.base import Sandbox, Tier
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.types import Limits, Outcome, Problem, Sample, Turn, Verdict
 from halo_forge.verifiers.base import JudgeContext, Verifier
+from halo_forge.verifiers.feedback import feedback
 from halo_forge.verifiers.interpreter import find_interpreter
 from halo_forge.verifiers.python_suites import NEEDS_ONE_PROCESS
 from halo_forge.verifiers.registry import open_verifier
@@ -177,3 +178,9 @@ def test_a_failure_is_not_the_models_if_the_original_fails_too(verifier: Verifie
 def test_an_answer_that_never_ends_is_a_time_limit(verifier: Verifier, shop: Shop, body: str, in_process: bool) -> None:
     problem = problem_of(shop, time_limit=3, in_process=in_process)
     assert answered(verifier, problem, shout(body)).outcome is Outcome.TIME_LIMIT
+
+
+def test_an_answer_with_another_function_is_told_which_one_is_wanted(verifier: Verifier, shop: Shop) -> None:
+    problem, text = problem_of(shop), shout(RIGHT).replace("shout", "yell")
+    told = feedback(problem, Sample(problem.id, 0, text), answered(verifier, problem, text))
+    assert told.startswith("Your answer does not define `shout`.")

@@ -33,8 +33,11 @@ _BY_CHANCE = re.compile(r"(?<=\w)_[0-9a-f]{16}(?![0-9a-f])| at 0x[0-9a-f]+(?=>)"
 def feedback(problem: Problem, sample: Sample, verdict: Verdict, kind: Feedback = Feedback.ERRORS) -> str:
     """The message about a sample that failed, of at most `MAX_BYTES`."""
     found = _everything(problem, verdict) if kind is Feedback.FULL else verdict.errors or ""
+    outcome = _OUTCOMES.get(verdict.outcome, "Your answer fails.")
+    if verdict.outcome is Outcome.NO_CODE and problem.blank:  # it may have other code
+        outcome = f"Your answer does not define `{problem.blank.name}`."
     parts = (
-        _OUTCOMES.get(verdict.outcome, "Your answer fails."),
+        outcome,
         _CUT_OFF if sample.finish_reason is FinishReason.LENGTH else "",
         "" if verdict.outcome is Outcome.NO_CODE else _shortened(_BY_CHANCE.sub("", found), _MAX_ERRORS),
         _AGAIN if problem.project is None or problem.blank else _EDIT_AGAIN,
