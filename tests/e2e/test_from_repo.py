@@ -166,3 +166,10 @@ def test_since_keeps_the_functions_whose_whole_body_is_newer(made: Made, halo: C
     assert len(load_problems(str(halo.directory / "new"), since="2025-03-04").problems) == 1
     tree = halo.directory / "new/tree"
     assert {str(file.relative_to(tree)) for file in tree.rglob("*") if file.is_file()} == {*FILES, ".gitignore"}
+
+
+def test_a_set_without_problems_is_known_as_such(made: Made, halo: CommandLine) -> None:
+    tests = b"import a\ndef test_f():\n    a.f()\n"
+    write_files(halo.directory / "project", {"a.py": b'def f():\n    """F."""\n    return 1\n', "test_a.py": tests})
+    assert halo("data", "from-repo", "project", "--python", str(made.shop.environment), "-o", "new").status == 1
+    assert "there is no problem in it" in halo("data", "check", "new").complaint

@@ -85,6 +85,7 @@ class SetFolder:
                     for name in self._appenders:
                         (self.path / name).unlink(missing_ok=True)
                     (self.path / MANIFEST).write_bytes(manifest.model_dump_json().encode())  # in place, for the lock
+                (self.path / SET_FILE).touch()  # so that a run knows it for a set, if an empty one
                 self._write_tree(tree)
                 self._read()
             for appender in self._appenders.values():
