@@ -128,7 +128,7 @@ def _rates(result: Result) -> Table:
 
 
 def _tries(result: Result) -> Iterator[RenderableType]:
-    table = plain_table("try", "samples", "passed", "pass after it", "95% interval", "tokens in", "tokens out")
+    table = plain_table("try", "samples", "passed", "pass so far", "95% interval", "tokens in", "tokens out")
     for column in table.columns[1:]:
         column.justify = "right"
     for number, one in result.all_tries.items():

@@ -177,7 +177,7 @@ def _tries(rows: Sequence[Row]) -> Section | None:
                     **named,
                     "try": str(number),
                     "passed": f"{one.passed:,} of {one.samples:,}",
-                    "pass after it": rate_cell(rate),
+                    "pass so far": rate_cell(rate),
                     **{title: UNKNOWN if count is None else f"{count:,}" for title, count in tokens.items()},
                     "": charts.interval_bar(rate, place),
                 }
