@@ -79,6 +79,7 @@ def test_problems_share_a_tree_whose_content_is_part_of_their_hash(folder: Path)
         ({"editable": ["../ring.c"]}, "no path inside the project"),
         ({"editable": ["src/**/*.c"]}, "no path inside the project"),
         ({"editable": ["src", "a.c"]}, "is a directory; name files, such as src/*"),
+        ({"editable": ["src\\ring.c"]}, "has a backslash"),
         ({"editable": []}, "'project.editable' is empty"),
         ({"editable": ["Makefile"]}, "add 'language'"),
         ({"files": {"/etc/x": ""}}, "no path inside the project"),

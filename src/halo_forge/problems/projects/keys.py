@@ -123,6 +123,8 @@ def _check(project: Project, shown: tuple[str, ...]) -> None:
     for key, group in named.items():
         if (path := next((path for path in group if not is_inside(path) or "**" in path), None)) is not None:
             raise ValueError(f"{quote(path)} in 'project.{key}' is no path inside the project; write one like src/*.c")
+    if (path := next((path for path in project.editable if "\\" in path), None)) is not None:  # no answer can name it
+        raise ValueError(f"{quote(path)} in 'project.editable' has a backslash; write / between the names")
     paths = project.paths()
     directories = {str(parent) for path in (*paths, *project.reference) for parent in PurePosixPath(path).parents}
     for key, group in named.items():
