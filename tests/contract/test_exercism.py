@@ -96,7 +96,7 @@ def test_neither_solutions_nor_tests_are_shown(tmp_path: Path) -> None:
         "cases_test.go": "var cases = 8",
     }
     problem = only(write_exercise(tmp_path, "go", more=more))
-    assert problem.prompt.startswith("First.\n\nDouble a number.\n\nLast.")
+    assert "\n\nFirst.\n\nDouble a number.\n\nLast." in problem.prompt
     assert "type Helper" in problem.prompt
     assert not any(hidden in problem.prompt for hidden in (RIGHT, "TestFour", "var cases"))
     assert problem.project is not None

@@ -9,8 +9,12 @@ from pathlib import PurePosixPath
 from halo_forge.languages import NAMES
 from halo_forge.project import Project, matches
 
-_WHOLE = "For each file that you change, write its path on a line, and below it the whole new file in a code block."
-_EDITS = """To change only a part of a file, write its path and then a block like this, whose first half quotes it:
+_WHOLE = (
+    "For each file that you change, write its path on a line, and below it the whole new file in a code block, or its "
+    "edits."
+)
+# It stands before the task, because small models answer with a copy of it if the prompt ends so.
+_EDITS = """You will work on the files of a project. An edit to a part of a file has this form:
 
 <<<<<<< SEARCH
 the lines as they are
@@ -24,12 +28,12 @@ def project_prompt(task: str, project: Project, shown: Iterable[str] = ()) -> st
     patterns, paths = tuple(shown), project.paths()
     editable = [path for path in paths if project.is_editable(path)]
     others = [path for path in paths if path not in editable and any(matches(path, one) for one in patterns)]
-    parts = [task.strip()]
+    parts = [_EDITS, task.strip()]
     for heading, group in (("These files are only for you to read:", others), ("The files to work on:", editable)):
         if group:
             parts += [heading, whole_files({path: str(project.text(path)) for path in group})]
     allowed = f"You may change or create only {', '.join(project.editable)}."
-    return "\n\n".join([*parts, f"{allowed} {_WHOLE} {_EDITS}"])
+    return "\n\n".join([*parts, f"{allowed} {_WHOLE}"])
 
 
 def whole_files(files: Mapping[str, str]) -> str:
