@@ -96,7 +96,7 @@ def run() -> int:
     except HaloForgeError as error:
         return _complain(str(error), NOT_DONE)
     except typer.TyperException as error:  # such as an unknown or a missing option
-        words = error.format_message()
+        words = error.format_message().replace(": Value error, ", ": ", 1)  # pydantic's words, through typer
         if words.startswith("Usage: "):  # no arguments were given: the message is the whole help text
             typer.echo(words, err=True)
             return USERS_MISTAKE
