@@ -28,7 +28,7 @@ RUST = [case for case in CASES if case.problem.language is Language.RUST]
 CRATES = Path("/usr/share/cargo/registry")
 NOT_FOR_WINDOWS = (
     "cpp-local_server", "cpp-threads", "cpp-busy_threads", "cpp-stacks_of_threads", "cpp-raises_its_stack_limit",
-    "c-stack_of_a_thread", "c-math_in_both", "c-math_unseen",
+    "c-stack_of_a_thread", "c-math_in_both", "c-math_unseen", "c-maps_its_input",
 )  # fmt: skip
 NOT_FOR_PYTHON_3_12 = ("python-deep_cache", "python-stack_of_a_thread")
 NOT_FOR_CLANG = {
