@@ -110,7 +110,7 @@ def _java(exercise: Exercise) -> Project:
 
 @functools.cache
 def _jest_lock_file() -> str:
-    return (resources.files("halo_forge.problems") / "data" / "exercism-package-lock.json").read_text("utf-8")
+    return (resources.files("halo_forge.problems.exercism") / "package-lock.json").read_text("utf-8")
 
 
 def _javascript(exercise: Exercise) -> Project:
