@@ -101,4 +101,4 @@ def test_a_compiler_may_have_more_processes_than_the_program(judges: Judges) -> 
 @pytest.mark.parametrize("language", list(Language))
 def test_every_language_has_cases_of_every_kind(language: Language) -> None:
     seen = {outcome for case in CASES if case.problem.language is language for outcome in case.outcomes}
-    assert seen >= set(Outcome) - {Outcome.JUDGE_ERROR}
+    assert seen >= set(Outcome) - {Outcome.JUDGE_ERROR, Outcome.BAD_EDIT}  # only projects have edits

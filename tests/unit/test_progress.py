@@ -82,7 +82,7 @@ def counted(verdicts: list[Verdict], resumed: list[Verdict]) -> Counts:
     return counts
 
 
-@pytest.mark.parametrize("before", [0, 1, 14, 28])
+@pytest.mark.parametrize("before", [0, 1, 14, 31])
 def test_the_standing_is_of_all_sessions(before: int) -> None:
     everything = mixed()
     standing = counted(everything[before:], everything[:before]).interim_results()
@@ -105,7 +105,7 @@ def test_a_line_for_no_terminal() -> None:
     assert estimate.low is not None
     assert estimate.high is not None
     low, high = f"{100 * estimate.low:.1f}%", f"{100 * estimate.high:.1f}%"
-    start = f"generated 28/28, judged 28/28 · pass@1 15.7% ({low} to {high}) · 3 NOT JUDGED · "
+    start = f"generated 31/31, judged 31/31 · pass@1 14.1% ({low} to {high}) · 3 NOT JUDGED · "
     assert line_of(counts.progress()).startswith(start)
     assert line_of(counts.progress()).endswith(" tokens/s")
 
@@ -125,7 +125,7 @@ def test_the_view_fits_and_tears_nothing(width: int) -> None:
     for outcome in Outcome:
         count = 4 if outcome is Outcome.ACCEPTED else 3
         assert f"{count} {outcome}" in text or width < 11 + len(f"{count} {outcome}")
-    for part in ("28/28", "pass@1", "3 problems so far", "two_sum 2.0 s"):
+    for part in ("31/31", "pass@1", "3 problems so far", "two_sum 2.0 s"):
         assert part in text
 
 
@@ -155,4 +155,4 @@ def test_events_become_lines_or_a_live_view(is_terminal: bool) -> None:
     assert "fetching [x]" in text
     assert "note: dp[i]" in text
     assert ("0.5/1.0 MB" in text) is is_terminal
-    assert ("generated 28/28, judged 28/28" in text) is not is_terminal
+    assert ("generated 31/31, judged 31/31" in text) is not is_terminal
