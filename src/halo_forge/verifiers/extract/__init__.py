@@ -36,7 +36,7 @@ from halo_forge.verifiers.extract.turn import without_special_tokens
 
 def is_only_reasoning(text: str) -> bool:
     """Whether a text ends within its reasoning, and so contains no answer."""
-    return strip_reasoning(_normalize(text)) is None
+    return strip_reasoning(normalize(text)) is None
 
 
 def labelled_language(text: str, expected: Language | None = None) -> Language | None:
@@ -45,7 +45,7 @@ def labelled_language(text: str, expected: Language | None = None) -> Language |
     It is `expected` if any fence names it, and otherwise that of the last fence. Shell blocks count only if there are
     no others, because they usually show how to run the program. This is much cheaper than extraction.
     """
-    named = labels(strip_reasoning(_normalize(text[:MAX_CHARACTERS])) or "")
+    named = labels(strip_reasoning(normalize(text[:MAX_CHARACTERS])) or "")
     if expected in named:
         return expected
     return next((label for label in reversed(named) if label is not Language.BASH), named[0] if named else None)
@@ -67,7 +67,7 @@ def extract_code(text: str, language: str, entry_point: str | None = None) -> st
 
 
 def _extract(text: str, wanted: Wanted) -> str | None:
-    answer, language = strip_reasoning(_normalize(text)), wanted.language
+    answer, language = strip_reasoning(normalize(text)), wanted.language
     if answer is None:
         return None
     blocks, outside = parse_blocks(strip_blank_lines(unwrap(without_special_tokens(answer, language))), language)
@@ -79,7 +79,8 @@ def _extract(text: str, wanted: Wanted) -> str | None:
     )
 
 
-def _normalize(text: str) -> str:
+def normalize(text: str) -> str:
+    """The text without a byte order mark, and with LF for CRLF."""
     return text.removeprefix("\ufeff").replace("\r\n", "\n")
 
 

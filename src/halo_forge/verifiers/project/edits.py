@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from halo_forge.errors import quote
 from halo_forge.project import Project, is_inside
 from halo_forge.types import Outcome, Problem, Sample, SampleForm
-from halo_forge.verifiers.extract import MAX_CHARACTERS, THINKING_CUT, Refusal, extract_code, strip_reasoning
+from halo_forge.verifiers.extract import MAX_CHARACTERS, THINKING_CUT, Refusal, extract_code, normalize, strip_reasoning
 from halo_forge.verifiers.extract.turn import without_special_tokens
 from halo_forge.verifiers.project.answers import BadEdit, Change, find_changes
 
@@ -37,7 +37,7 @@ def _apply(problem: Problem, before: Files, text: str, form: SampleForm) -> File
     assert problem.project is not None
     if len(text) > MAX_CHARACTERS:
         return Refusal(Outcome.BAD_EDIT, f"the answer has more than {MAX_CHARACTERS} characters")
-    answer = strip_reasoning(_normalized(text))
+    answer = strip_reasoning(normalize(text))
     if answer is None:
         return Refusal(Outcome.NO_CODE, THINKING_CUT)
     editor = _Editor(problem.project, before)
@@ -90,7 +90,7 @@ class _Editor:
 
     def text(self, path: str) -> str | None:
         text = self.files[path] if path in self.files else self._project.text(path)
-        return None if text is None else _normalized(text)
+        return None if text is None else normalize(text)
 
     def knows(self, name: str) -> bool:
         """Whether a name stands for a file that may be edited. Any word fits a pattern such as ``src/*``."""
@@ -182,7 +182,3 @@ def _indent(line: str) -> str:
 
 def _is_same(one: str, other: str) -> bool:
     return one.split() == other.split()
-
-
-def _normalized(text: str) -> str:
-    return text.removeprefix("\ufeff").replace("\r\n", "\n")
