@@ -1,4 +1,4 @@
-# A Ray cluster that judges for halo-forge (docs/cluster.md). Run the commands in the head's pod:
+# A Ray cluster that judges for halo-forge (docs/reference/cluster.md). Run the commands in the head's pod:
 #   kubectl exec -it svc/halo-forge-head-svc -- halo-forge benchmark score … --cluster auto
 apiVersion: ray.io/v1
 kind: RayCluster
@@ -26,7 +26,7 @@ spec:
             resources: &resources
               requests: { cpu: "4", memory: 16Gi }
               limits: { cpu: "4", memory: 16Gi }
-            securityContext: &unprivileged # see docs/sandbox.md
+            securityContext: &unprivileged # see docs/reference/sandbox.md
               allowPrivilegeEscalation: false
               seccompProfile:
                 type: RuntimeDefault

@@ -1,7 +1,7 @@
 """halo-forge: how good is a language model at writing code, and did training make it better?
 
-`__all__` is the public interface (docs/python.md). Its names are imported at first use, so that the command line starts
-quickly.
+`__all__` is the public interface (docs/reference/python.md). Its names are imported at first use, so that the
+command line starts quickly.
 """
 
 import sys

@@ -129,7 +129,7 @@ def require_linux() -> None:
     if not sys.platform.startswith("linux"):
         raise SandboxError(
             "running programs needs Linux; use a Linux VM or container (on Windows: WSL2), serve the model on this "
-            "machine, and give its URL to --model (docs/sandbox.md)"
+            "machine, and give its URL to --model (docs/reference/sandbox.md)"
         )
 
 

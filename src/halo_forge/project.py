@@ -37,7 +37,9 @@ class Tree:
 
 @dataclass(frozen=True, slots=True)
 class Dependencies:
-    """The dependencies that are prepared once for a project (docs/dependencies.md). Paths are project-relative.
+    """The dependencies that are prepared once for a project (docs/reference/dependencies.md).
+
+    Paths are relative to the project.
 
     Attributes:
         npm: the path of a ``package-lock.json``.
@@ -55,7 +57,7 @@ class Dependencies:
 
 @dataclass(frozen=True, slots=True)
 class Project:
-    """What an answer changes, and how the result is tested (docs/projects.md).
+    """What an answer changes, and how the result is tested (docs/reference/projects.md).
 
     Attributes:
         editable: the paths that an answer may write. In a pattern, ``*`` stands for any part of one name.

@@ -1,7 +1,7 @@
 """The pydantic models of a result file. They serialize it, validate it and generate its JSON schema.
 
 Rates are fractions from 0 to 1 and are never rounded. ``None`` means undefined or not measured. Definitions:
-docs/results.md.
+docs/reference/results.md.
 
 A file may come from a different tool and have only totals; all other fields then have their defaults. Its counts are
 trusted, and only values that would break the arithmetic are refused. Results are computed in `halo_forge.results`, not
@@ -217,7 +217,7 @@ class HardwareFigures(_ResultModel):
 
 
 class Hardware(HardwareFigures):
-    """Hardware use over all sessions of the run. Definitions: docs/hardware.md."""
+    """Hardware use over all sessions of the run. Definitions: docs/reference/hardware.md."""
 
     phases: dict[str, HardwareFigures | None] = {}
     """the same figures for generation and for judging, which overlap"""
@@ -297,7 +297,7 @@ class Result(_ResultModel):
     missing: Count = 0
     """planned samples that were not generated or judged because the run ended early"""
     outcomes: dict[str, Count] = {}
-    """number of samples by outcome; definitions: docs/verdicts.md"""
+    """number of samples by outcome; definitions: docs/reference/verdicts.md"""
     tokens: TokenCount = TokenCount()
     cost: Cost | None = None
     """null if no prices were given"""
@@ -316,7 +316,7 @@ class Result(_ResultModel):
     """tests, compile (no problem has tests), or mixed"""
     problems: dict[Label, ProblemCount] | None = None
     run: JSONObject = {}
-    """settings and versions: docs/results.md"""
+    """settings and versions: docs/reference/results.md"""
 
     path: Annotated[str, Field(exclude=True)] = ""
     name: Annotated[str, Field(exclude=True)] = ""

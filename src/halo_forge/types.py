@@ -62,7 +62,7 @@ class Match(StrEnum):
 
 
 class Convention(StrEnum):
-    """How a checker or an interactor is called, and how it gives its verdict (docs/checkers.md)."""
+    """How a checker or an interactor is called, and how it gives its verdict (docs/reference/checkers.md)."""
 
     KATTIS = "kattis"  # INPUT EXPECTED FEEDBACK_DIR, with the output on stdin; exit status 42 or 43
     TESTLIB = "testlib"  # INPUT OUTPUT EXPECTED; exit status 0 is right
@@ -76,6 +76,7 @@ class SampleForm(StrEnum):
     SOLUTION = "solution"  # an answer that contains a whole program, perhaps with prose around it
     COMPLETION = "completion"  # the continuation of the problem's prompt, character for character
     PROGRAM = "program"  # exactly the program: nothing is extracted from it or added to it
+    PATCH = "patch"  # exactly a patch of a project, as `git diff --binary` writes it: nothing is extracted from it
 
 
 class PromptStyle(StrEnum):
@@ -122,7 +123,7 @@ class Outcome(StrEnum):
 
 
 class Feedback(StrEnum):
-    """How much a model is told about its failed answer before the next try (docs/tries.md)."""
+    """How much a model is told about its failed answer before the next try (docs/reference/tries.md)."""
 
     ERRORS = "errors"  # reveals nothing about the hidden tests
     FULL = "full"  # also the failed test, with its input and what it expects
@@ -202,7 +203,7 @@ Comparison = OutputComparison  # its former name, which plug-ins may import
 
 @dataclass(frozen=True, slots=True)
 class CustomTest:
-    """A user's command that judges an answer (contract: docs/tests.md).
+    """A user's command that judges an answer (contract: docs/reference/tests.md).
 
     Attributes:
         command: run with ``/bin/sh -c``.
@@ -270,7 +271,7 @@ class Submission:
 
 @dataclass(frozen=True, slots=True)
 class Blank:
-    """The function that a model has to write, in a problem made from a repository (docs/from-repo.md).
+    """The function that a model has to write, in a problem made from a repository (docs/reference/from-repo.md).
 
     Attributes:
         name: its name, qualified by the enclosing classes, such as ``Version.parse``.
@@ -656,7 +657,7 @@ class Caveat:
     """A reason why a score may not reflect the model's skill. It is shown wherever the score is.
 
     Attributes:
-        kind: a machine-readable name, such as ``prompt_too_long``; docs/results.md lists them.
+        kind: a machine-readable name, such as ``prompt_too_long``; docs/reference/results.md lists them.
         what: what was found, as a sentence without a full stop.
         advice: what to do about it, also without a full stop; empty if nothing can be done.
         problems: how many problems it concerns; ``None`` if that is not known.

@@ -102,7 +102,7 @@ def test_an_answer_that_is_no_text_is_refused(judge: Judge) -> None:
 
 
 def test_the_examples_of_the_manual_work() -> None:
-    page = Path(__file__).parents[2] / "docs/python.md"
+    page = Path(__file__).parents[2] / "docs/reference/python.md"
     section = page.read_text().split("\n## Judge answers\n")[1]
     exec("\n".join(re.findall(r"^```python\n(.*?)^```", section, re.DOTALL | re.MULTILINE)), {})
 

@@ -1,4 +1,4 @@
-"""halo-forge with the rights of a default container, in each row of docs/sandbox.md, and with no option."""
+"""halo-forge with the rights of a default container, in each row of docs/reference/sandbox.md, and with no option."""
 
 from __future__ import annotations
 

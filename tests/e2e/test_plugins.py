@@ -1,4 +1,4 @@
-"""The plug-in of docs/plugins.md, installed as pip leaves it behind, through the real command line."""
+"""The plug-in of docs/reference/plugins.md, installed as pip leaves it behind, through the real command line."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 
 from e2e.conftest import CommandLine
 
-DOCUMENT = Path(__file__).parents[2] / "docs" / "plugins.md"
+DOCUMENT = Path(__file__).parents[2] / "docs" / "reference" / "plugins.md"
 LINES = 30
 WIDE = 'int main(void) { long long a, b; scanf("%lld %lld", &a, &b); printf("%lld\\n", (a + b) / 2); return 0; }'
 # The overflow gives what is expected, by luck: only the plug-in sees it.

@@ -30,7 +30,7 @@ PROBLEMS = [
     {"id": f"p{n}", "prompt": f"Write add, version {n}.", "language": "python", "tests": "assert add(1, 2) == 3"}
     for n in range(3)
 ]
-MANUAL = Path(__file__).parents[2] / "docs/python.md"
+MANUAL = Path(__file__).parents[2] / "docs/reference/python.md"
 MODEL = "scripted:base.jsonl"
 RUN = ("benchmark", "run", "--model", MODEL, "--prompts", "problems.jsonl")
 

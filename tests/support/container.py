@@ -2,7 +2,7 @@
 
 The command gets namespaces of its own, with only a loopback interface, a read-only system and an empty /tmp. So the
 hostile programs harm nothing even if the sandbox has a hole. Within them it has Docker's default capabilities, and the
-system calls that Docker refuses fail. The rows are the ways to start halo-forge in docs/sandbox.md.
+system calls that Docker refuses fail. The rows are the ways to start halo-forge in docs/reference/sandbox.md.
 """
 
 from __future__ import annotations

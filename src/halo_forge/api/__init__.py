@@ -1,4 +1,4 @@
-"""The commands as functions, for notebooks and scripts (docs/python.md). `halo_forge` exports them.
+"""The commands as functions, for notebooks and scripts (docs/reference/python.md). `halo_forge` exports them.
 
 Each function makes a spec of its arguments and executes it in a child process, so the caller's process stays as it is.
 """
@@ -150,7 +150,7 @@ def suite(
     fresh: bool = False,
     rejudge: bool = False,
 ) -> SuiteResult:
-    """Measure several models on several benchmarks, as ``halo-forge benchmark suite`` does (docs/suites.md).
+    """Measure several models on several benchmarks, as ``halo-forge benchmark suite`` does (docs/reference/suites.md).
 
     Args:
         file: a TOML file, or a dict with the same keys.

@@ -57,7 +57,7 @@ Difference = SubmissionMismatch  # the released name
 
 
 class ProblemAudit(BaseModel):
-    """The audit result of one problem: one line of ``NAME.audit.jsonl``. docs/audit.md defines the fields."""
+    """The audit result of one problem: one line of ``NAME.audit.jsonl``. docs/reference/audit.md defines the fields."""
 
     id: str
     key: str = ""

@@ -40,12 +40,12 @@ def list_sets() -> None:
         table.add_row(name, data_set.content, data_set.repository)
     for column in table.columns:
         column.min_width = max(len(str(cell)) for cell in column.cells)
-    out().print("\nFor training, from the hub too; NAME:test is the test split (docs/datasets.md):\n")
+    out().print("\nFor training, from the hub too; NAME:test is the test split (docs/reference/datasets.md):\n")
     out().print(table, soft_wrap=True)
-    out().print(f"\nFrom GitHub: {polyglot.NAME}[:LANGUAGE], Aider's exercises in six languages (docs/polyglot.md).")
+    out().print(f"\nFrom GitHub: {polyglot.NAME}[:LANGUAGE], Aider's exercises (docs/reference/polyglot.md).")
     out().print(
         "\nOthers of the hub: OWNER/DATASET[:CONFIG][:SPLIT]. Your own: a .jsonl, .csv or .parquet file, one problem a "
-        "line (docs/formats.md)."
+        "line (docs/reference/formats.md)."
     )
 
 

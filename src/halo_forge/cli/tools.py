@@ -77,7 +77,7 @@ def list_verifiers(_: Options) -> None:
             tools = ", ".join(check.tools) if check.error is None else check.error
             table.add_row(check.verifier, check.language, works, tools)
         judges = sorted(default_judges(opened.context).items())
-        table.add_row(CUSTOM, "any", "", "the problem's own 'command' (docs/tests.md)")
+        table.add_row(CUSTOM, "any", "", "the problem's own 'command' (docs/reference/tests.md)")
         table.add_row(AUTO, "", "", ", ".join(f"{language}: {judge}" for language, judge in judges))
     out().print(table)
 
@@ -143,7 +143,7 @@ def run_doctor(options: DoctorOptions) -> int:
         _print_gaps(gaps, why_not_strict)
     steps = [*advice, *(finding.fix for finding in findings if finding.fix is not None)]
     if steps:
-        out().print("\nMissing. Install what you need (docs/engines.md helps with engines):")
+        out().print("\nMissing. Install what you need (docs/reference/engines.md helps with engines):")
     for step in dict.fromkeys(steps):
         out().print(f"  {step}", soft_wrap=True)
     out().print(f"\nTo start:\n{FIRST_RUN}", soft_wrap=True, end="")
@@ -193,7 +193,9 @@ def _llama_server() -> DoctorLine:
     try:
         build = program.build()
     except EngineUnfit:
-        return DoctorLine("engine llama-server", "", works=False, fix="for a GPU, install llama.cpp (docs/engines.md)")
+        return DoctorLine(
+            "engine llama-server", "", works=False, fix="for a GPU, install llama.cpp (docs/reference/engines.md)"
+        )
     return DoctorLine("engine llama-server", f"{build.version} on {', '.join(gpu.name for gpu in build.gpus) or 'CPU'}")
 
 

@@ -144,7 +144,7 @@ def _tries(results: Sequence[Result]) -> Iterator[str]:
 
 
 def _sandboxes(results: Sequence[Result]) -> Iterator[str]:
-    """Yield a note if strict and confined sandboxes are mixed. docs/sandbox.md lists where their verdicts differ."""
+    """Yield a note if strict and confined sandboxes are mixed. docs/reference/sandbox.md lists their differences."""
     tiers = {result.path: tier for result in results if isinstance(tier := _setting(result, _TIER), str)}
     if {Tier.STRICT, Tier.CONFINED} <= set(tiers.values()):
         yield _values_by_file("sandbox", tiers)

@@ -1,4 +1,4 @@
-"""Installs the third-party packages that a project needs: npm packages, jars and crates (docs/dependencies.md).
+"""Installs a project's third-party packages: npm packages, jars and crates (docs/reference/dependencies.md).
 
 A problem only names them. They are fetched once, outside the sandbox, and none of their code runs while that happens.
 `store` keeps them, and each other module knows one registry. A project's one-time build step is in

@@ -1,4 +1,4 @@
-"""Reads settings from a TOML file: those of one run, or of a suite of models and benchmarks (docs/suites.md).
+"""Reads settings from a TOML file: those of one run, or of a suite of models and benchmarks (docs/reference/suites.md).
 
 Keys are the options' names. Top-level keys are shared. A benchmark's settings override them, and a model's override
 both.
@@ -154,7 +154,7 @@ def _read_toml(path: str) -> dict[str, Any]:
     try:
         return tomllib.loads(text)
     except (tomllib.TOMLDecodeError, RecursionError) as error:
-        raise source.bad(f"not TOML: {error}; docs/suites.md has an example") from None
+        raise source.bad(f"not TOML: {error}; docs/reference/suites.md has an example") from None
 
 
 def _settings(table: Mapping[str, Any], allowed: frozenset[str], folder: str, *others: str) -> dict[str, Any]:

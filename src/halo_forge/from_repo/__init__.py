@@ -1,4 +1,4 @@
-"""Makes problems from a Python project with pytest tests: ``data from-repo`` (docs/from-repo.md).
+"""Makes problems from a Python project with pytest tests: ``data from-repo`` (docs/reference/from-repo.md).
 
 `build` runs all steps. `files` chooses the files and `history` asks git. `modules` lists the functions,
 `survey` finds the tests that run each, `prompt` writes its prompt, `screening` keeps the problems whose tests are

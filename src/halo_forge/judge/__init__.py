@@ -46,7 +46,7 @@ class Judge:
         Args:
             workers: how many answers are judged at the same time; by default one for each CPU.
             limits: the limits of programs and compilers. A problem's own limits take precedence.
-            python: a virtual environment whose packages Python answers may use (docs/sandbox.md).
+            python: a virtual environment whose packages Python answers may use (docs/reference/sandbox.md).
             compile_flags: flags that replace the compiler's default ones. A single text is split as a shell would.
             sandbox: ``strict`` or ``confined``; by default the first of them that works.
         """
@@ -78,7 +78,7 @@ class Judge:
         self.close()
 
     def __call__(self, answer: str, **problem: Any) -> Verdict:
-        """Judge one answer. The keywords are the keys of halo-forge's problem format (docs/formats.md)."""
+        """Judge one answer. The keywords are the keys of halo-forge's problem format (docs/reference/formats.md)."""
         return self.batch([answer], [problem])[0]
 
     def feedback(
@@ -129,7 +129,7 @@ class Judge:
         *,
         deadline_s: float | None = None,
     ) -> list[Verdict]:
-        """Judge answers to problems, in order. A problem may also be a row of a data set (docs/datasets.md).
+        """Judge answers to problems, in order. A problem may also be a row of a data set (docs/reference/datasets.md).
 
         Answers that are not judged within `deadline_s` seconds are stopped and get no verdict (`judge_error`).
         """

@@ -34,7 +34,9 @@ def unused_gpu(sampler: Engine | Sampler, is_usable: Callable[[], bool]) -> str 
     if is_usable():
         advice = "leave --engine out"
     elif engine in GGUF_ENGINES:
-        advice = f"put the llama-server of a {platform} or Vulkan build of llama.cpp on the PATH (docs/engines.md)"
+        advice = (
+            f"put the llama-server of a {platform} or Vulkan build of llama.cpp on the PATH (docs/reference/engines.md)"
+        )
     else:
-        advice = f"install the {platform} build of torch (docs/engines.md)"
+        advice = f"install the {platform} build of torch (docs/reference/engines.md)"
     return f"this machine has {gpu}, and engine {engine} runs on the CPU; to use it, {advice}"

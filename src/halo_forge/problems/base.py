@@ -239,7 +239,9 @@ class _SetBuilder:
         """The set of all problems that were read."""
         problems, notes = tuple(self.problems.values()), list(self._source.notes)
         if not problems and self.untested:
-            raise self._source.bad("no row has tests that can be read; docs/datasets.md lists the shapes that can")
+            raise self._source.bad(
+                "no row has tests that can be read; docs/reference/datasets.md lists the shapes that can"
+            )
         if not problems:
             raise self._source.bad("there is no problem in it; write one JSON object a line, each with a 'prompt'")
         if self.is_read_whole and all(problem.fault is not None for problem in problems):

@@ -112,10 +112,12 @@ class Findings:
         if is_like_tests(key):
             what += ", and no tests: every answer that compiles passes" if untested else ""
             return FileFinding(
-                "unread_key", what, "if it holds tests, move them to a key that is read (docs/formats.md)"
+                "unread_key", what, "if it holds tests, move them to a key that is read (docs/reference/formats.md)"
             )
         if _LIKE_INPUT.fullmatch(_words(key)):
-            return FileFinding("unread_key", what, "if it is the program's input, call it 'stdin' (docs/formats.md)")
+            return FileFinding(
+                "unread_key", what, "if it is the program's input, call it 'stdin' (docs/reference/formats.md)"
+            )
         return None
 
     def similar(self, key: str) -> str | None:

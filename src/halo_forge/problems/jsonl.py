@@ -1,6 +1,6 @@
 """halo-forge's own JSONL format, with one problem per line.
 
-docs/formats.md describes the keys. ``prompt`` is the only required one.
+docs/reference/formats.md describes the keys. ``prompt`` is the only required one.
 
 ``temperature``, ``top_p``, ``max_tokens`` and ``system_prompt`` override the benchmark's settings. If a problem has no
 expected output, tests or command, its answer only has to compile. ``null`` means the same as a missing key. Strings

@@ -15,7 +15,7 @@ class TrainingResult:
 
     Attributes:
         model: the directory of the trained model. For RAFT, it is that of the chosen cycle.
-        summary: the content of the file `path`, which is ``summary.json`` or ``sft.json`` (docs/training.md).
+        summary: the content of the file `path`, which is ``summary.json`` or ``sft.json`` (docs/reference/training.md).
         baseline, final: the results on the test problems before and after training; ``None`` if nothing was tested.
     """
 

@@ -1,6 +1,6 @@
 """Results for other programs and papers: a `Comparison` as JSON, CSV, Markdown and LaTeX.
 
-JSON and CSV have unrounded numbers. Keys: docs/compare.md.
+JSON and CSV have unrounded numbers. Keys: docs/reference/compare.md.
 """
 
 from __future__ import annotations

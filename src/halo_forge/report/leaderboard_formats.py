@@ -1,4 +1,7 @@
-"""A `Leaderboard` as JSON, CSV, Markdown and LaTeX. JSON and CSV have unrounded numbers. Keys: docs/compare.md."""
+"""A `Leaderboard` as JSON, CSV, Markdown and LaTeX.
+
+JSON and CSV have unrounded numbers. docs/reference/compare.md lists the keys.
+"""
 
 from __future__ import annotations
 

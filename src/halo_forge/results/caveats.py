@@ -1,7 +1,7 @@
 """Finds the caveats of a result: anything besides the model that affects its score. One function per kind.
 
-To add a kind, write its function, name it in `_KINDS`, and list it in docs/results.md. Caveats that are found while
-problems are read come with the problem set. Counts over samples come from `symptoms`.
+To add a kind, write its function, name it in `_KINDS`, and list it in docs/reference/results.md. Caveats that are
+found while problems are read come with the problem set. Counts over samples come from `symptoms`.
 """
 
 from __future__ import annotations

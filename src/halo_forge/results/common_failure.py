@@ -99,10 +99,12 @@ def _first_reason(detail: str) -> str:
 
 def _advice(line: str, outcome: Outcome) -> str:
     if line.startswith("ModuleNotFoundError"):
-        return "run the programs in an environment that has it: --python ENV (docs/sandbox.md)"
+        return "run the programs in an environment that has it: --python ENV (docs/reference/sandbox.md)"
     if outcome is Outcome.COMPILE_ERROR:
         return "see whether the compiler lacks a header, a library or a flag, or the prompt says too little"
-    return "see whether the prompt asks for what the tests call, and for what a sandbox allows (docs/sandbox.md)"
+    return (
+        "see whether the prompt asks for what the tests call, and for what a sandbox allows (docs/reference/sandbox.md)"
+    )
 
 
 def _nearly_right(problem: Problem, verdict: Verdict) -> Iterator[tuple[str, str]]:

@@ -1,6 +1,6 @@
 """Reads results from files of two kinds.
 
-- A result file: one JSON object as halo-forge writes it (docs/results.md), or with its totals only.
+- A result file: one JSON object as halo-forge writes it (docs/reference/results.md), or with its totals only.
 - A file with a line for each sample: human-eval's ``NAME_results.jsonl``, or a run's samples.
 """
 

@@ -1,4 +1,4 @@
-"""Reward functions for reinforcement learning, with the names and arguments that trainers expect (docs/rewards.md).
+"""Reward functions for RL, with the names and arguments that trainers expect (docs/reference/rewards.md).
 
 - TRL, and what is built on it: `code_reward`, `async_code_reward`
 - verl: `compute_score`

@@ -1,1 +1,1 @@
-"""The judge as an HTTP server (``halo-forge serve``, docs/serve.md). Needs the extra ``serve``."""
+"""The judge as an HTTP server (``halo-forge serve``, docs/reference/serve.md). Needs the extra ``serve``."""

@@ -90,7 +90,7 @@ class PhaseSpans:
 
 
 class GeneratedLine(BaseModel):
-    """A line of ``x.generated.jsonl``. Definitions: docs/results.md."""
+    """A line of ``x.generated.jsonl``. Definitions: docs/reference/results.md."""
 
     model_config = ConfigDict(strict=True, frozen=True, extra="ignore", defer_build=True)
 
@@ -138,7 +138,7 @@ class GeneratedLine(BaseModel):
 
 
 class JudgedLine(GeneratedLine):
-    """A line of ``x.samples.jsonl``. Definitions: docs/results.md."""
+    """A line of ``x.samples.jsonl``. Definitions: docs/reference/results.md."""
 
     outcome: Outcome
     passed: bool = False

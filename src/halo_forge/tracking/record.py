@@ -1,4 +1,4 @@
-"""Converts a result, or the steps of a RAFT run, to tracker records. The names and rules are in docs/results.md."""
+"""Converts a result, or the steps of a RAFT run, to tracker records (docs/reference/results.md)."""
 
 from __future__ import annotations
 

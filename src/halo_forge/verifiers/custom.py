@@ -1,8 +1,8 @@
 """Judges an answer with the problem's own shell command, which runs in the sandbox together with the answer.
 
-The contract is in docs/tests.md. Only the exit status decides whether an answer passes. The command may run the answer,
-which could then write anything that the command can write. The command's own report is therefore used only to name the
-kind of failure and to count tests.
+The contract is in docs/reference/tests.md. Only the exit status decides whether an answer passes. The command may
+run the answer, which could then write anything that the command can write. The command's own report is therefore
+used only to name the kind of failure and to count tests.
 """
 
 from __future__ import annotations

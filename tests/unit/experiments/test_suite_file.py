@@ -25,7 +25,7 @@ def suite(text: str, file: str = "s.toml", encoding: str = "utf-8") -> Suite:
 
 
 def test_the_manuals_example() -> None:
-    manual = (Path(__file__).parents[3] / "docs/suites.md").read_text()
+    manual = (Path(__file__).parents[3] / "docs/reference/suites.md").read_text()
     specs = suite(manual.split("```toml\n")[1].split("```")[0]).specs()
     found = {cell: (spec.samples, spec.max_tokens, spec.limit) for cell, spec in specs.items()}
     assert found == {

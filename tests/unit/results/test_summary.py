@@ -1,4 +1,4 @@
-"""From judged samples to a report and its JSON: the definitions of docs/results.md, by hand-made examples."""
+"""From judged samples to a report and its JSON: the definitions of docs/reference/results.md, by hand-made examples."""
 
 from __future__ import annotations
 

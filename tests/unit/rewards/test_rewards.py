@@ -180,7 +180,7 @@ def test_the_ranks_of_a_machine_share_its_processors(monkeypatch: pytest.MonkeyP
 
 
 def test_the_examples_of_the_manual_run() -> None:
-    blocks = re.findall(r"^```python\n(.*?)^```", (ROOT / "docs" / "rewards.md").read_text(), re.S | re.M)
+    blocks = re.findall(r"^```python\n(.*?)^```", (ROOT / "docs" / "reference" / "rewards.md").read_text(), re.S | re.M)
     runnable = [block for block in blocks if "GRPOTrainer" not in block]  # examples/grpo.py is run with a model
     assert len(runnable) == len(blocks) - 1 == 3
     compile(next(block for block in blocks if block not in runnable), "rewards.md", "exec")

@@ -60,8 +60,8 @@ SUITE_HELP = """\
 Measure several models on several benchmarks.
 
 The file has the options of benchmark run as its keys: shared ones at the top, and further ones for each model and
-benchmark (docs/suites.md). Everything is checked first. Each model on each benchmark is an ordinary run, and one that
-fails does not stop the others. The results are shown as one table.
+benchmark (docs/reference/suites.md). Everything is checked first. Each model on each benchmark is an ordinary run, and
+one that fails does not stop the others. The results are shown as one table.
 
 \b
 Example:
@@ -98,7 +98,7 @@ Judge samples that exist already.
 
 A line of a JSONL file names its problem (task_id, problem_id or id) and holds either a completion, which is appended
 to the problem's prompt, or a solution, which is a whole program. Samples that EvalPlus, MultiPL-E, LiveCodeBench and
-bigcode-evaluation-harness write are read too (docs/formats.md).
+bigcode-evaluation-harness write are read too (docs/reference/formats.md).
 
 \b
 Examples:

@@ -13,7 +13,7 @@ HELP = """\
 Judge answers and run programs for others, over HTTP.
 
 It speaks SandboxFusion's /run_code, for verl and others, and has /judge, /get_reward, /health and /metrics
-(docs/serve.md).
+(docs/reference/serve.md).
 
 \b
 Examples:

@@ -219,8 +219,8 @@ Examples:
   halo-forge sft train --model smollm2-135m --data data/answers.jsonl
   halo-forge sft train --model org/model --data org/dataset -o models/sft
 
-The data are objects with 'prompt' and 'completion', or with 'messages' (docs/training.md). models/sft then means the
-merged model.
+The data are objects with 'prompt' and 'completion', or with 'messages' (docs/reference/training.md). models/sft then
+means the merged model.
 """
 
 

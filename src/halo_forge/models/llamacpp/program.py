@@ -64,7 +64,9 @@ def build() -> Build:
     """
     program = shutil.which(NAME)
     if program is None:
-        raise EngineUnfit(f"there is no {NAME} on the PATH; install llama.cpp (docs/engines.md), or leave --engine out")
+        raise EngineUnfit(
+            f"there is no {NAME} on the PATH; install llama.cpp (docs/reference/engines.md), or leave --engine out"
+        )
     stated = re.search(r"^version: (.*)", _output(program, "--version"), re.MULTILINE)
     version = "-".join(re.findall(r"[\w.]+", stated[1])) if stated else "0"
     if files := _config_files():

@@ -25,7 +25,7 @@ PLACEHOLDER = "raise NotImplementedError  # write this body"
 
 
 class BlankRecord(BaseModel):
-    """The function and its tests (docs/from-repo.md). Lines count from 1."""
+    """The function and its tests (docs/reference/from-repo.md). Lines count from 1."""
 
     model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
 

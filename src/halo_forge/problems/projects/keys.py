@@ -1,4 +1,4 @@
-"""Reads the key ``project`` of halo-forge's own format (docs/projects.md).
+"""Reads the key ``project`` of halo-forge's own format (docs/reference/projects.md).
 
 A record may be untrusted: it can come from the hub, or in a request to the server. So a ``tree`` that is given as text
 must be inside the folder of the problem file. Only a Python caller can name any other directory, with a `pathlib.Path`.
@@ -28,7 +28,7 @@ TextOrPath = Annotated[Text, WrapValidator(lambda value, check: value if isinsta
 
 
 class DependenciesRecord(BaseModel):
-    """The key ``dependencies`` of a project (docs/dependencies.md)."""
+    """The key ``dependencies`` of a project (docs/reference/dependencies.md)."""
 
     model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
 

@@ -8,5 +8,6 @@ Every command runs in a fork of a zygote, behind three layers of protection:
 2. Landlock, if the kernel has it, confines the zygote and its forks to those files.
 3. If root starts halo-forge, each zygote has a user id of its own.
 
-The first layer and at least one of the others are required. docs/sandbox.md lists what differs from the strict sandbox.
+The first layer and at least one of the others are required. docs/reference/sandbox.md lists what differs from the
+strict sandbox.
 """

@@ -79,7 +79,7 @@ class ConfinedSandbox:
         return f"seccomp, {landlock}, {'a user id for each job' if self._slots else 'your own user id'}"
 
     def gaps(self) -> list[Gap]:
-        """The guarantees of the strict sandbox that are missing on this machine, as listed in docs/sandbox.md."""
+        """The guarantees of the strict sandbox that are missing on this machine (docs/reference/sandbox.md)."""
         gaps = [
             Gap("a /tmp of its own", "its files are private, but starting or entering /tmp/NAME by that path fails"),
             Gap("a write to a full /tmp fails", "the program is ended instead: output_limit"),

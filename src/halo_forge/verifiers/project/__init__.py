@@ -1,4 +1,4 @@
-"""Judges problems that are projects (docs/projects.md).
+"""Judges problems that are projects (docs/reference/projects.md).
 
 `answers` finds the `changes` in an answer, and `edits` applies them to the project. `replacements` knows
 search-and-replace blocks, `diffs` reads diffs and `patching` applies them; both find their lines with `places`.

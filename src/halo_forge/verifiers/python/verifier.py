@@ -145,7 +145,8 @@ class PythonVerifier:
         reason = shares_process(str(problem.tests), code) or report.get("missed")
         if reason and self._passes_in_process(problem, form, code, builder):
             raise JudgeError(
-                f'{NEEDS_ONE_PROCESS}, which {reason}; to judge it there, set "in_process": true (docs/tests.md)'
+                f'{NEEDS_ONE_PROCESS}, which {reason}; to judge it there, set "in_process": true '
+                "(docs/reference/tests.md)"
             )
         return verdict
 

@@ -58,7 +58,7 @@ class RepositoryVerifier:
         if verdict.outcome in MAY_NEED_ONE_PROCESS and (reason := trial.why_one_process_may_help()):
             again = replace(problem, in_process=True, stop_at_first_failure=True)
             if run_tests(checkout, again, code).verdict(builder).passed:
-                advice = 'to judge it there, set "in_process": true (docs/from-repo.md)'
+                advice = 'to judge it there, set "in_process": true (docs/reference/from-repo.md)'
                 raise JudgeError(f"{NEEDS_ONE_PROCESS}, which {reason}; {advice}")
         return verdict
 
