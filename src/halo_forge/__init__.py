@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from halo_forge.judge import Judge
     from halo_forge.raft.result import TrainingResult
     from halo_forge.result import Result
+    from halo_forge.workspace import Workspace
 
 __version__ = "0.1.0"
 
@@ -32,6 +33,7 @@ __all__ = [
     "Result",
     "TrainingResult",
     "UserError",
+    "Workspace",
     "compare",
     "decide",
     "full",
@@ -53,6 +55,7 @@ _MODULES = {
     "Result": "result",
     "TrainingResult": "raft.result",
     "UserError": "errors",
+    "Workspace": "workspace",
 }
 
 

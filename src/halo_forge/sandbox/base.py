@@ -10,13 +10,16 @@ from __future__ import annotations
 
 import functools
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from pathlib import Path
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from halo_forge.types import Execution
+
+if TYPE_CHECKING:
+    from halo_forge.sandbox.supervise import Gauge
 
 WORKDIR = "/tmp"
 """The working directory of a command in the strict sandbox: a tmpfs of its own, discarded afterwards."""
@@ -172,6 +175,7 @@ class Command:
         niceness: scheduling priority, see nice(1). The niceness of halo-forge itself applies if it is higher.
         streams: the reading end of one pipe and the writing end of another, which become standard input and output in
             place of `stdin` and `Execution.stdout`. The caller closes them after the run.
+        merge_stderr: whether standard error goes to standard output, as with ``2>&1``.
     """
 
     argv: tuple[str, ...]
@@ -187,11 +191,61 @@ class Command:
     niceness: int = 0
     streams: tuple[int, int] | None = None
     hidden: tuple[Path, ...] = ()
+    merge_stderr: bool = False
 
     @property
     def input(self) -> bytes | tuple[int, int]:
         """The command's standard input: `streams` if it is set, otherwise `stdin`."""
         return self.stdin if self.streams is None else self.streams
+
+
+@dataclass(frozen=True, slots=True)
+class Volume:
+    """Host directories that the commands of a `Session` can write to, and that outlive those commands.
+
+    Attributes:
+        directory: a private directory that holds the others.
+        path: where commands see `tree`. They start there.
+    """
+
+    directory: Path
+    path: str
+
+    @property
+    def tree(self) -> Path:
+        """The host directory that commands see at `path`."""
+        return self.directory / "tree"
+
+    @property
+    def tmp(self) -> Path:
+        """The host directory that commands see at `WORKDIR`."""
+        return self.directory / "tmp"
+
+    @property
+    def shared_memory(self) -> Path:
+        """The host directory for /dev/shm, in a sandbox that can't mount one. It is emptied after each command."""
+        return self.directory / "shm"
+
+    @property
+    def mounts(self) -> dict[str, Path]:
+        """The directories that outlive a command, by the path at which commands see them."""
+        return {self.path: self.tree, WORKDIR: self.tmp}
+
+
+@dataclass(frozen=True, slots=True)
+class Session:
+    """Runs commands on one `Volume`, one at a time.
+
+    Attributes:
+        uid: the user id of all its commands, which must own the volume's files; ``None`` if it is that of halo-forge.
+        run: like `Sandbox.run`, with the gauge that measures the command. It never repeats a command, because the first
+            run may have changed files. `Command.files` and `Command.zygote` must not be set.
+        close: releases the user id, and ends the processes that were kept for later commands.
+    """
+
+    uid: int | None
+    run: Callable[[Command, Gauge], Execution]
+    close: Callable[[], None]
 
 
 class Sandbox(Protocol):
@@ -211,6 +265,9 @@ class Sandbox(Protocol):
         Raises:
             JudgeError: the sandbox itself failed, so there is no result for the program.
         """
+
+    def open_session(self, volume: Volume) -> Session:
+        """Prepare to run commands that keep their files in `volume`. Close the session before the sandbox."""
 
     def close(self) -> None:
         """Release the resources of the sandbox. May be called twice."""

@@ -32,7 +32,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from halo_forge.errors import JudgeError, SandboxError, last_line
-from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, Tier, Zygote
+from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, Session, Tier, Volume, Zygote
 from halo_forge.sandbox.environment import (
     MEBIBYTE,
     Descriptors,
@@ -47,7 +47,7 @@ from halo_forge.sandbox.environment import (
 )
 from halo_forge.sandbox.seccomp import filter_program
 from halo_forge.sandbox.spawned import MARK, Guard, OutputStream, SpawnedProcess, become_subreaper, start_process
-from halo_forge.sandbox.supervise import supervise
+from halo_forge.sandbox.supervise import Gauge, supervise
 from halo_forge.sandbox.visible import ETC, MERGED_DIRECTORIES, NAME_SERVICE, SYSTEM, hidden_below
 from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, ZygoteFailed
 from halo_forge.sandbox.zygote.job import ForkedProcess, ZygotePool
@@ -106,15 +106,32 @@ class BubblewrapSandbox:
                     break
                 except ZygoteFailed:
                     continue
-        return self._run_fresh(command)
+        with self._reserved_uid() as uid:
+            return self._run_fresh(command, None, uid=uid)
 
-    def _run_fresh(self, command: Command) -> Execution:
+    def open_session(self, volume: Volume) -> Session:
+        """Reserve a user id for commands that each run in a fresh bubblewrap, with `volume` mounted."""
+        held = contextlib.ExitStack()
+        uid = held.enter_context(self._reserved_uid())
+        return Session(uid, functools.partial(self._run_fresh, uid=uid, volume=volume), held.close)
+
+    @contextlib.contextmanager
+    def _reserved_uid(self) -> Iterator[int | None]:
+        with contextlib.ExitStack() as stack:
+            try:
+                uid = stack.enter_context(self._slots.uid()) if self._slots else None
+            except OSError as error:
+                raise JudgeError(f"the sandbox failed: {error.strerror}") from error
+            yield uid
+
+    def _run_fresh(
+        self, command: Command, gauge: Gauge | None, *, uid: int | None, volume: Volume | None = None
+    ) -> Execution:
         with contextlib.ExitStack() as stack:
             try:
                 fds = Descriptors(command, stack)
                 status_fd, write_status_fd = fds.pipe()
-                uid = stack.enter_context(self._slots.uid()) if self._slots else None
-                argv = list(self._argv(command, fds, uid, write_status_fd))
+                argv = list(self._argv(command, fds, uid, write_status_fd, volume))
             except OSError as error:
                 raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             # The environment of bwrap itself holds only the guard's mark, so that /proc/1/environ leaks nothing.
@@ -127,12 +144,13 @@ class BubblewrapSandbox:
                 status_output=status_output,
                 parse_root=lambda output: _reported("child-pid", output),
             )
-            execution = supervise(bwrap, command.limits, command.input, self._cancel, uid)
+            execution = supervise(
+                bwrap, command.limits, command.input, self._cancel, uid, gauge, merge_stderr=command.merge_stderr
+            )
             exit_code = _reported("exit-code", status_output.content)
             if execution.killed_by is None and exit_code is None:
-                raise JudgeError(
-                    f"the sandbox failed: {last_line(execution.stderr) or f'bwrap ended with {bwrap.status}'}"
-                )
+                message = last_line(execution.stdout if command.merge_stderr else execution.stderr)
+                raise JudgeError(f"the sandbox failed: {message or f'bwrap ended with {bwrap.status}'}")
             # Process 1 reports the program's exit status to the outer bwrap, which exits first. Only if process 1
             # itself was killed, which no program inside can do, does the outer bwrap reap it and report its end as the
             # program's.
@@ -140,8 +158,10 @@ class BubblewrapSandbox:
                 raise JudgeError("the sandbox failed: its process 1 was killed, and not by halo-forge")
             return fds.completed(execution, exit_code)
 
-    def _argv(self, command: Command, fds: Descriptors, uid: int | None, status_fd: int) -> Iterator[str]:
-        yield from self._bwrap_arguments(command, fds, uid)
+    def _argv(
+        self, command: Command, fds: Descriptors, uid: int | None, status_fd: int, volume: Volume | None
+    ) -> Iterator[str]:
+        yield from self._bwrap_arguments(command, fds, uid, volume)
         if self._filter:
             yield from ("--seccomp", str(fds.memory_file("filter", self._filter)))
         yield from ("--json-status-fd", str(status_fd), "--")
@@ -165,7 +185,9 @@ class BubblewrapSandbox:
             except OSError as error:
                 raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             fork = ForkedProcess(zygote, command, kind, fds)
-            execution = supervise(fork, command.limits, command.input, self._cancel, zygote.uid)
+            execution = supervise(
+                fork, command.limits, command.input, self._cancel, zygote.uid, merge_stderr=command.merge_stderr
+            )
             if not zygote.can_isolate:
                 # If isolation has worked before, the cause is this command or a temporary shortage, so other commands
                 # may still use zygotes.
@@ -224,7 +246,13 @@ class BubblewrapSandbox:
             self._slots.close()
 
     def _bwrap_arguments(
-        self, command: Command, fds: Descriptors, uid: int | None, *, trusted: bool = False
+        self,
+        command: Command,
+        fds: Descriptors,
+        uid: int | None,
+        volume: Volume | None = None,
+        *,
+        trusted: bool = False,
     ) -> Iterator[str]:
         """bwrap with its arguments for namespaces, capabilities, mounts and the environment.
 
@@ -248,11 +276,11 @@ class BubblewrapSandbox:
             capabilities = []
         for name in capabilities:
             yield from ("--cap-add", f"CAP_{name}")
-        yield from mount_arguments(command, fds, trusted=trusted)
+        yield from mount_arguments(command, fds, volume, trusted=trusted)
         yield from ("--unsetenv", MARK)
         for name, value in environment(command).items():
             yield from ("--setenv", name, value)
-        yield from ("--chdir", WORKDIR)
+        yield from ("--chdir", WORKDIR if volume is None else volume.path)
 
 
 def find_bwrap() -> Path:
@@ -299,7 +327,9 @@ def _reported(key: str, status_output: bytes) -> int | None:
 _PAGE = 4096
 
 
-def mount_arguments(command: Command, fds: Descriptors, *, trusted: bool = False) -> Iterator[str]:
+def mount_arguments(
+    command: Command, fds: Descriptors, volume: Volume | None = None, *, trusted: bool = False
+) -> Iterator[str]:
     """The arguments for the mounts of one command, in order.
 
     Args:
@@ -315,9 +345,12 @@ def mount_arguments(command: Command, fds: Descriptors, *, trusted: bool = False
         # into its memory and make it report a different exit status.
         yield from _hide(Path("/proc/1"))
     yield from ("--dev", "/dev")
-    files_bytes = sum(len(content) for content in command.files.values())
-    for path, size in (("/dev/shm", MEBIBYTE), (WORKDIR, command.limits.tmp_mb * MEBIBYTE + files_bytes)):
-        yield from ("--size", str(size), "--perms", "1777", "--tmpfs", path)
+    yield from _writable_tmpfs("/dev/shm", MEBIBYTE)
+    if volume is None:
+        files_bytes = sum(len(content) for content in command.files.values())
+        yield from _writable_tmpfs(WORKDIR, command.limits.tmp_mb * MEBIBYTE + files_bytes)
+    else:
+        yield from _volume_mounts(volume, command.read_only)
     for directory in command.read_only:  # after the tmpfs, which would hide a toolchain below /tmp
         yield from _read_only(directory)
     for hidden in command.hidden:
@@ -325,6 +358,26 @@ def mount_arguments(command: Command, fds: Descriptors, *, trusted: bool = False
     for name, content in command.files.items():
         yield from ("--perms", "0555", "--file", str(fds.memory_file("file", content)), f"{WORKDIR}/{name}")
     yield from ("--remount-ro", "/dev", "--remount-ro", "/")
+
+
+def _writable_tmpfs(path: str, size: int) -> tuple[str, ...]:
+    return "--size", str(size), "--perms", "1777", "--tmpfs", path
+
+
+def _volume_mounts(volume: Volume, read_only: tuple[Path, ...]) -> Iterator[str]:
+    for path, directory in volume.mounts.items():
+        yield from _parents(Path(path))
+        yield from ("--bind", str(directory), path)
+    # bwrap follows links when it creates a mount point. So it must not create one below a directory that an earlier
+    # command could have replaced with a link. No command can replace a directory that is itself a mount point.
+    below = (path.relative_to(WORKDIR).parts for path in read_only if path.is_relative_to(WORKDIR))
+    for name in {parts[0] for parts in below if len(parts) > 1}:
+        yield from ("--size", str(_PAGE), "--perms", "0755", "--tmpfs", f"{WORKDIR}/{name}")
+
+
+def _parents(path: Path) -> Iterator[str]:
+    for parent in reversed(path.parents[:-1]):  # by default bwrap makes them accessible to root only
+        yield from ("--perms", "0755", "--dir", str(parent))
 
 
 @functools.cache
@@ -345,9 +398,7 @@ def _system_tree() -> tuple[str, ...]:
 
 @functools.cache
 def _read_only(directory: Path) -> tuple[str, ...]:
-    arguments: list[str] = []
-    for parent in reversed(directory.parents[:-1]):  # by default bwrap makes them accessible to root only
-        arguments += ["--perms", "0755", "--dir", str(parent)]
+    arguments = list(_parents(directory))
     if directory.is_symlink():
         return (*arguments, "--symlink", os.readlink(directory), str(directory))
     arguments += ["--ro-bind", str(directory), str(directory)]

@@ -24,9 +24,21 @@ from pathlib import Path
 from typing import TypeVar
 
 from halo_forge.errors import JudgeError, SandboxError
-from halo_forge.sandbox.base import AUTO, SANDBOX_NAMES, WORKDIR, Command, ResourceLimits, Sandbox, Tier, named_tier
+from halo_forge.sandbox.base import (
+    AUTO,
+    SANDBOX_NAMES,
+    WORKDIR,
+    Command,
+    ResourceLimits,
+    Sandbox,
+    Session,
+    Tier,
+    Volume,
+    named_tier,
+)
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
 from halo_forge.sandbox.confined.sandbox import ConfinedSandbox, Gap
+from halo_forge.sandbox.supervise import Gauge
 from halo_forge.sandbox.unsafe import UnsafeSandbox
 from halo_forge.types import Execution, KilledBy
 
@@ -196,6 +208,16 @@ class FairSandbox:
             return execution
         with self._lock.exclusive():
             return self._inner.run(command)
+
+    def open_session(self, volume: Volume) -> Session:
+        """A session of the inner sandbox. Its commands give way to a model and to repeated runs, like all others."""
+        inner = self._inner.open_session(volume)
+
+        def run(command: Command, gauge: Gauge) -> Execution:
+            with self._lock.shared():
+                return inner.run(replace(command, niceness=self._niceness), gauge)
+
+        return replace(inner, run=run)
 
     def close(self) -> None:
         """Close the inner sandbox."""

@@ -161,8 +161,8 @@ class Guard:
         mark: the value of `MARK` in the environment of everything that belongs to the sandbox.
     """
 
-    def __init__(self) -> None:
-        """Start the guard process.
+    def __init__(self, directory: Path | None = None) -> None:
+        """Start the guard process. If halo-forge is killed, the guard also removes `directory`.
 
         Raises:
             SandboxError: no process can be started.
@@ -170,6 +170,8 @@ class Guard:
         self.mark = secrets.token_hex(8)
         self._owner = os.getpid()
         argv = [sys.executable, "-I", "-S", "-c", _START_GUARD, str(Path(__file__).parents[1]), f"{MARK}={self.mark}"]
+        if directory is not None:
+            argv.append(str(directory))
         try:
             self._process = subprocess.Popen(
                 argv,

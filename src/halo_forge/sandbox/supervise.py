@@ -46,6 +46,10 @@ class Gauge:
         """Kernel memory for the tree's files and sockets."""
         return proc.kernel_memory_mb(root, WORKDIR)
 
+    def exceeds_disk_limit(self, pids: Collection[int]) -> bool:
+        """Whether the tree must be killed because of its files. Called after `kernel_mb`."""
+        return self.has_too_many_files
+
 
 def supervise(
     process: SpawnedProcess | ForkedProcess,
@@ -54,6 +58,8 @@ def supervise(
     cancel: threading.Event | None = None,
     uid: int | None = None,
     gauge: Gauge | None = None,
+    *,
+    merge_stderr: bool = False,
 ) -> Execution:
     """Run a process until it ends or reaches a limit, then kill and reap its whole process tree.
 
@@ -72,7 +78,7 @@ def supervise(
     """
     with contextlib.ExitStack() as stack:
         try:
-            supervisor = _Supervisor(process, limits, stdin, uid, Gauge() if gauge is None else gauge, stack)
+            supervisor = _Supervisor(process, limits, stdin, uid, gauge or Gauge(), stack, merge_stderr)
         except OSError as error:
             raise JudgeError(f"{process.name} cannot be run: {error.strerror}") from error
         try:
@@ -118,6 +124,7 @@ class _Supervisor:
         uid: int | None,
         gauge: Gauge,
         stack: contextlib.ExitStack,
+        merge_stderr: bool,
     ) -> None:
         self.process = process
         self.limits = limits
@@ -135,7 +142,7 @@ class _Supervisor:
                 for fd in stdin:
                     os.fchmod(fd, 0o666)  # the two ends of a pipe have one owner, and may go to two users
             self.started = time.monotonic()
-            process.start((child_in, child_out, child_err), stack)
+            process.start((child_in, child_out, child_out if merge_stderr else child_err), stack)
         self.session_is_nice = False
         self.stdout = OutputStream(stdout, limits.output_bytes)
         self.stderr = OutputStream(stderr, limits.output_bytes)
@@ -197,7 +204,7 @@ class _Supervisor:
         self.cpu_s = usage.cpu_s
         if tree_mb + kernel_mb > max_mb:
             self.killed_by = KilledBy.MEMORY
-        elif self.gauge.has_too_many_files:
+        elif self.gauge.exceeds_disk_limit(usage.pids):
             self.killed_by = KilledBy.FILES
         elif usage.cpu_s > self.limits.cpu_s:
             self.killed_by = KilledBy.CPU

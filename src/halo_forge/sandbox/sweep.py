@@ -37,12 +37,14 @@ def kill_marked(mark: str) -> list[int]:
     return killed
 
 
-def kill_after_exit(mark: str) -> None:
-    """Wait for the end of standard input, then kill all marked processes, unless there was any input."""
+def _has_died() -> bool:
+    """Wait for the end of standard input. halo-forge writes to it before a normal shutdown."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):  # it must not end before halo-forge does
         signal.signal(number, signal.SIG_IGN)
-    if sys.stdin.buffer.read():
-        return
+    return not sys.stdin.buffer.read()
+
+
+def _kill_until_quiet(mark: str) -> None:
     last_found = time.monotonic()
     for _ in range(_MAX_SCANS):
         is_quiet = time.monotonic() - last_found > _QUIET_S  # read first, because this process may be paused
@@ -53,7 +55,26 @@ def kill_after_exit(mark: str) -> None:
         time.sleep(_SCAN_EVERY_S)
 
 
+def _remove(directory: str) -> None:
+    from .zygote.confinement import empty_directory
+
+    for _ in range(_MAX_SCANS):
+        with contextlib.suppress(OSError):  # a program that is being killed may still create files
+            empty_directory(os.fsencode(directory))
+            os.rmdir(directory)
+        if not os.path.exists(directory):
+            return
+        time.sleep(_SCAN_EVERY_S)
+
+
 def main() -> None:
-    """Run the guard process, which kills marked processes after halo-forge dies. Its argument is the mark."""
-    kill_after_exit(sys.argv[1])
+    """Run the guard process, which cleans up after halo-forge dies.
+
+    Its arguments are the mark of the processes to kill, and any directories to remove.
+    """
+    mark, *directories = sys.argv[1:]
+    if _has_died():
+        _kill_until_quiet(mark)
+        for directory in directories:
+            _remove(directory)
     os._exit(0)  # halo-forge may be waiting, and the interpreter has nothing to clean up

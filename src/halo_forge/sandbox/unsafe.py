@@ -11,6 +11,7 @@ halo-forge. If halo-forge itself is killed, the job's directory is not removed.
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import tempfile
 import threading
@@ -19,10 +20,10 @@ from pathlib import Path
 
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox import proc
-from halo_forge.sandbox.base import Command, Tier
+from halo_forge.sandbox.base import Command, Session, Tier, Volume
 from halo_forge.sandbox.environment import PATH, Descriptors, find_tool, prlimit_command, rlimits
 from halo_forge.sandbox.spawned import MARK, Guard, SpawnedProcess, become_subreaper, reap_zombies
-from halo_forge.sandbox.supervise import supervise
+from halo_forge.sandbox.supervise import Gauge, supervise
 from halo_forge.sandbox.sweep import kill_marked
 from halo_forge.types import Execution
 
@@ -49,15 +50,11 @@ class UnsafeSandbox:
 
     def run(self, command: Command) -> Execution:
         """Run `command` in a temporary directory, without isolation, until it ends or reaches a limit."""
-        mark = self._guard.job_mark()
-        threads = proc.threads_of(os.getuid())  # the kernel counts all processes of the user
-        limits = rlimits(command.limits, threads + command.limits.processes)
         with contextlib.ExitStack() as stack:
             try:
                 home = stack.enter_context(
                     tempfile.TemporaryDirectory(prefix="halo-forge-", ignore_cleanup_errors=True)
                 )
-                fds = Descriptors(command, stack)
                 for name, content in command.files.items():
                     path = Path(home, name)
                     path.parent.mkdir(parents=True, exist_ok=True)
@@ -65,12 +62,29 @@ class UnsafeSandbox:
                     path.chmod(0o555)
             except OSError as error:
                 raise JudgeError(f"a temporary directory cannot be made: {error.strerror}") from error
+            return self._run_in(home, home, command, None)
+
+    def open_session(self, volume: Volume) -> Session:
+        """Run commands in the directories of `volume`. They see these only at their real paths."""
+        return Session(None, functools.partial(self._run_in, str(volume.tree), str(volume.tmp)), lambda: None)
+
+    def _run_in(self, cwd: str, home: str, command: Command, gauge: Gauge | None) -> Execution:
+        mark = self._guard.job_mark()
+        threads = proc.threads_of(os.getuid())  # the kernel counts all processes of the user
+        limits = rlimits(command.limits, threads + command.limits.processes)
+        with contextlib.ExitStack() as stack:
+            try:
+                fds = Descriptors(command, stack)
+            except OSError as error:
+                raise JudgeError(f"a program's input cannot be prepared: {error.strerror}") from error
             stack.callback(_kill_marked, mark)
             env = {"PATH": PATH, "HOME": home, "TMPDIR": home, "LC_ALL": "C.UTF-8", **command.env, MARK: mark}
             process = SpawnedProcess(
-                [*self._start, *prlimit_command(limits), *fds.argv()], fds.inherited, env, home, command.niceness
+                [*self._start, *prlimit_command(limits), *fds.argv()], fds.inherited, env, cwd, command.niceness
             )
-            execution = supervise(process, command.limits, command.input, self._cancel)
+            execution = supervise(
+                process, command.limits, command.input, self._cancel, gauge=gauge, merge_stderr=command.merge_stderr
+            )
             if execution.killed_by is not None:
                 return replace(execution, result=fds.result())
             number = -process.status if process.status < 0 else None

@@ -1,7 +1,7 @@
-"""The directory of a zygote without namespaces, which holds the working directory of its jobs.
+"""The directories on disk that programs write to: that of a zygote without namespaces, and that of a workspace.
 
-It is locked while it is in use. The zygote's keeper removes it. If the keeper was killed too, the next start of
-halo-forge finds it unlocked and removes it.
+Each is locked while it is in use. If halo-forge is killed, the zygote's keeper or the workspace's guard removes it. If
+that process was killed too, the next start of halo-forge finds the directory unlocked and removes it.
 """
 
 from __future__ import annotations
@@ -48,14 +48,11 @@ def remove_abandoned(parent: Path) -> None:
                 _remove(path)
 
 
-class ZygoteDirectory:
-    """The private directory of one zygote. It is newly created and locked, and only its owner can enter it.
+class LockedDirectory:
+    """A private directory. It is newly created and locked, and only its owner can enter it.
 
     Attributes:
         lock: the descriptor of an empty file that holds the lock.
-        start: where the zygote starts.
-        etc: holds the files of /etc that replace the machine's own.
-        empty: stands for every directory whose content is hidden.
     """
 
     def __init__(self, parent: Path) -> None:
@@ -67,6 +64,25 @@ class ZygoteDirectory:
                 if os.fstat(self.lock).st_nlink:
                     break
                 os.close(self.lock)
+
+    def close(self) -> None:
+        """Remove the directory, unless another process has done so, and release its lock."""
+        with contextlib.suppress(OSError):
+            _remove(self.path)
+        os.close(self.lock)
+
+
+class ZygoteDirectory(LockedDirectory):
+    """The private directory of one zygote.
+
+    Attributes:
+        start: where the zygote starts.
+        etc: holds the files of /etc that replace the machine's own.
+        empty: stands for every directory whose content is hidden.
+    """
+
+    def __init__(self, parent: Path) -> None:
+        super().__init__(parent)
         self.start, self.etc, self.empty = (self.path / name for name in ("start", "etc", "empty"))
 
     def workdir(self, role: str) -> Path:
@@ -88,12 +104,6 @@ class ZygoteDirectory:
         if uid is not None:
             for path in (*self.path.rglob("*"), self.path):
                 os.chown(path, uid, uid)
-
-    def close(self) -> None:
-        """Remove the directory, unless the zygote's parent process (the keeper) has done so, and release its lock."""
-        with contextlib.suppress(OSError):
-            _remove(self.path)
-        os.close(self.lock)
 
 
 def _open_lock(directory: Path) -> int:

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from halo_forge.sandbox import visible
-from halo_forge.sandbox.base import WORKDIR
+from halo_forge.sandbox.base import WORKDIR, Volume
 from halo_forge.sandbox.confined.directory import ZygoteDirectory
 from halo_forge.sandbox.zygote.view import DEVICE, EMPTY, READ, WRITE
 
@@ -58,13 +58,19 @@ def shared_entries(directory: ZygoteDirectory, read_only: Iterable[Path], hidden
     return entries
 
 
-def view_table(shared: Entries, directory: ZygoteDirectory, role: str) -> dict[bytes, tuple[bytes, int]]:
+def view_table(
+    shared: Entries, directory: ZygoteDirectory, role: str, volume: Volume | None = None
+) -> dict[bytes, tuple[bytes, int]]:
     """Map each path that sandboxed processes of `role` can see to its real path and its access mode.
 
-    The table has the entries of `shared`, plus the writable directories of the role (``job`` or ``server``).
+    The table has the entries of `shared`, plus the writable directories of the role (``job`` or ``server``), or
+    else those of `volume`.
     """
     entries = dict(shared)
-    for name, real in ((WORKDIR, directory.workdir(role)), ("/dev/shm", directory.shared_memory(role))):
+    writable = {WORKDIR: directory.workdir(role), "/dev/shm": directory.shared_memory(role)}
+    if volume is not None:
+        writable = {**volume.mounts, "/dev/shm": volume.shared_memory}
+    for name, real in writable.items():
         entries[Path(name)] = entries[real] = real, WRITE
     for path in list(entries):
         access = EMPTY

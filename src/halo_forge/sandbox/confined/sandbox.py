@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import re
 import threading
@@ -11,7 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from halo_forge.errors import JudgeError, SandboxError, last_line
-from halo_forge.sandbox.base import WORKDIR, Command, Tier, Zygote
+from halo_forge.sandbox.base import WORKDIR, Command, Session, Tier, Volume, Zygote
 from halo_forge.sandbox.confined import calls
 from halo_forge.sandbox.confined.directory import remove_abandoned, temporary_directory
 from halo_forge.sandbox.confined.usage import ConfinedGauge
@@ -26,7 +27,7 @@ from halo_forge.sandbox.environment import (
     speedups_enabled,
 )
 from halo_forge.sandbox.spawned import become_subreaper
-from halo_forge.sandbox.supervise import supervise
+from halo_forge.sandbox.supervise import Gauge, supervise
 from halo_forge.sandbox.zygote import confinement
 from halo_forge.sandbox.zygote.host import NoZygotes, ZygoteFailed
 from halo_forge.sandbox.zygote.job import ZygotePool
@@ -112,16 +113,57 @@ class ConfinedSandbox:
             fork = ConfinedProcess(zygote, command, kind, fds)
             given_bytes = sum(len(content) + _BLOCK_BYTES for content in command.files.values())
             gauge = ConfinedGauge(zygote.writable, command.limits.tmp_mb * MEBIBYTE + given_bytes, zygote.uid)
-            execution = supervise(fork, command.limits, command.input, self._cancel, zygote.uid, gauge)
+            execution = supervise(
+                fork, command.limits, command.input, self._cancel, zygote.uid, gauge, merge_stderr=command.merge_stderr
+            )
             if not zygote.can_isolate:
                 raise ZygoteFailed(last_line(execution.stderr) or "a fork can't be isolated")
             # Hide the real working directory, so that messages are the same in every run and in both sandboxes.
             stderr = execution.stderr.replace(os.fsencode(zygote.workdir), WORKDIR.encode())
             return fds.completed(replace(execution, stderr=stderr), fork.exit_code(execution))
 
-    def _start_zygote(self, kind: Zygote) -> ConfinedZygote:
+    def open_session(self, volume: Volume) -> Session:
+        """Reserve a user id for commands that run in a zygote of their own, which sees `volume`."""
+        held = contextlib.ExitStack()
+        uid = held.enter_context(self._reserved_uid())
+        zygotes = ZygotePool(lambda kind: self._start_as(contextlib.nullcontext(uid), kind, volume))
+        held.callback(zygotes.close)
+        return Session(uid, functools.partial(self._run_once, zygotes), held.close)
+
+    def _run_once(self, zygotes: ZygotePool, command: Command, gauge: Gauge) -> Execution:
+        kind = executor(command.read_only, command.hidden)
         try:
-            return start_zygote(kind, self._parent, self._slots, self.landlock)
+            with zygotes.acquire(kind) as zygote:
+                zygote.usable = not zygote.is_over()  # if it was killed while it was idle, the pool replaces it
+            with zygotes.acquire(kind) as zygote, contextlib.ExitStack() as stack:
+                fds = Descriptors(command, stack)
+                fork = ConfinedProcess(zygote, command, kind, fds)
+                execution = supervise(
+                    fork,
+                    command.limits,
+                    command.input,
+                    self._cancel,
+                    zygote.uid,
+                    gauge,
+                    merge_stderr=command.merge_stderr,
+                )
+                if not zygote.can_isolate:
+                    raise ZygoteFailed(last_line(execution.stderr or execution.stdout) or "a fork can't be isolated")
+                return fds.completed(execution, fork.exit_code(execution))
+        except (OSError, ZygoteFailed) as error:
+            raise JudgeError(f"the sandbox failed: {error}") from error
+
+    def _reserved_uid(self) -> contextlib.AbstractContextManager[int | None]:
+        return self._slots.uid() if self._slots else contextlib.nullcontext()
+
+    def _start_zygote(self, kind: Zygote) -> ConfinedZygote:
+        return self._start_as(self._reserved_uid(), kind)
+
+    def _start_as(
+        self, user: contextlib.AbstractContextManager[int | None], kind: Zygote, volume: Volume | None = None
+    ) -> ConfinedZygote:
+        try:
+            return start_zygote(kind, self._parent, user, self.landlock, volume)
         except OSError as error:
             raise NoZygotes(str(error)) from error
 

@@ -31,12 +31,11 @@ class ConfinedGauge(Gauge):
         self._uid = uid
 
     def memory_mb(self, pids: Collection[int]) -> float:
-        with _reading_as(self._uid):
+        with reading_as(self._uid):
             return super().memory_mb(pids)
 
     def kernel_mb(self, root: int, pids: Collection[int]) -> float:
-        with _reading_as(self._uid):
-            opened = {(found.st_dev, found.st_ino): found for pid in pids for found in _open_files(pid)}.values()
+        opened = open_files(pids, self._uid)
         sockets = sum(stat.S_ISSOCK(found.st_mode) for found in opened)
         try:
             device = self._directories[0].stat().st_dev
@@ -47,6 +46,12 @@ class ConfinedGauge(Gauge):
             return 0.0
         self.has_too_many_files = sum(found.st_blocks for found in files) * _BLOCK_BYTES > self._max_bytes
         return len(files) * proc.INODE_MB + sockets * proc.SOCKET_MB
+
+
+def open_files(pids: Collection[int], uid: int | None) -> Collection[os.stat_result]:
+    """The files and sockets that these processes of the user `uid` have open, each once."""
+    with reading_as(uid):
+        return {(found.st_dev, found.st_ino): found for pid in pids for found in _open_files(pid)}.values()
 
 
 def _open_files(pid: int) -> Iterator[os.stat_result]:
@@ -68,7 +73,7 @@ def _files_below(directories: Sequence[Path]) -> Iterator[os.stat_result]:
 
 
 @contextlib.contextmanager
-def _reading_as(uid: int | None) -> Iterator[None]:
+def reading_as(uid: int | None) -> Iterator[None]:
     """Switch this thread's file system ids to `uid`, so that it can read the job's files in /proc.
 
     Root in a container cannot read them otherwise, because it lacks CAP_SYS_PTRACE.

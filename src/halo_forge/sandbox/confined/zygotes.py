@@ -13,10 +13,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge.sandbox import proc
-from halo_forge.sandbox.base import CONTROL_FD, Command, ResourceLimits, Zygote
+from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, ResourceLimits, Volume, Zygote
 from halo_forge.sandbox.confined import calls, mounts
 from halo_forge.sandbox.confined.directory import ROLES, ZygoteDirectory
-from halo_forge.sandbox.environment import UidSlots, environment, max_rlimits, prlimit_command
+from halo_forge.sandbox.environment import environment, max_rlimits, prlimit_command
 from halo_forge.sandbox.spawned import start_process
 from halo_forge.sandbox.zygote.host import RunningZygote
 from halo_forge.sandbox.zygote.job import ForkedProcess
@@ -58,19 +58,29 @@ class ConfinedZygote(RunningZygote):
         RunningZygote.close(self)
 
 
-def start_zygote(kind: Zygote, parent: Path, slots: UidSlots | None, landlock: int) -> ConfinedZygote:
-    """Start a zygote with a directory in `parent`, a user id of `slots`, and this version of Landlock.
+def start_zygote(
+    kind: Zygote,
+    parent: Path,
+    user: contextlib.AbstractContextManager[int | None],
+    landlock: int,
+    volume: Volume | None = None,
+) -> ConfinedZygote:
+    """Start a zygote with a directory in `parent` and this version of Landlock.
+
+    Args:
+        user: provides its user id, and is left when the zygote is closed.
+        volume: the directories that its jobs write to, in place of an empty working directory.
 
     Raises:
         OSError: its files can't be made, or it can't be started.
         NoZygotes: it does not work.
     """
     with contextlib.ExitStack() as held:
-        uid = held.enter_context(slots.uid()) if slots else None
+        uid = held.enter_context(user)
         directory = held.enter_context(contextlib.closing(ZygoteDirectory(parent)))
         directory.fill(kind.start.files, uid)
-        settings = _settings(directory, kind.start, uid, landlock)
-        workdir = str(directory.workdir("job"))
+        settings = _settings(directory, kind.start, uid, landlock, volume)
+        workdir = str(directory.workdir("job")) if volume is None else WORKDIR
         control, its_control = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         held.enter_context(control).setblocking(False)
         with its_control:
@@ -95,12 +105,19 @@ def start_zygote(kind: Zygote, parent: Path, slots: UidSlots | None, landlock: i
         return zygote
 
 
-def _settings(directory: ZygoteDirectory, start: Command, uid: int | None, landlock: int) -> dict[str, object]:
+def _settings(
+    directory: ZygoteDirectory, start: Command, uid: int | None, landlock: int, volume: Volume | None
+) -> dict[str, object]:
     shared = mounts.shared_entries(directory, start.read_only, start.hidden)
     readable = [path for path in mounts.real_paths(shared, READ) if not path.is_relative_to(directory.path)]
     is_reachable = all(map(mounts.is_open_to_all, (directory.path.parent, *start.read_only, *readable)))
     # The monitor writes results into the memory of its callers, through /proc.
-    writable = directory.path, Path("/proc"), *mounts.real_paths(shared, DEVICE)
+    writable = [directory.path, Path("/proc"), *mounts.real_paths(shared, DEVICE)]
+    workdirs = {role: directory.workdir(role) for role in ROLES}
+    temporary = [directory.workdir("job"), directory.shared_memory("job")]
+    if volume is not None:
+        writable.append(volume.directory)
+        workdirs["job"], temporary = volume.tree, [volume.shared_memory]
     return {
         "uid": uid,
         "ignores_permissions": uid is not None and not is_reachable,
@@ -108,7 +125,9 @@ def _settings(directory: ZygoteDirectory, start: Command, uid: int | None, landl
         "landlock": landlock,
         "readable": list(map(bytes, readable)),
         "writable": list(map(bytes, writable)),
-        "views": {role.encode(): mounts.view_table(shared, directory, role) for role in ROLES},
+        "views": {role.encode(): mounts.view_table(shared, directory, role, volume) for role in ROLES},
+        "workdirs": {role.encode(): bytes(path) for role, path in workdirs.items()},
+        "temporary": list(map(bytes, temporary)),
         "numbers": calls.monitored_calls(),
         "seccomp": calls.seccomp_call(),
     }

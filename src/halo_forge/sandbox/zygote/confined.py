@@ -23,7 +23,6 @@ from .monitor import Monitor
 from .process_calls import children, end_processes
 from .server import SIGKILL, reap
 from .syscalls import syscall
-from .view import WRITE
 
 TYPE_CHECKING = False  # importing typing takes longer than all that is done here
 if TYPE_CHECKING:
@@ -70,8 +69,8 @@ class ConfinedForker(Forker):
         self._flags = _NEW_LISTENER | (0 if abi == 1 else _WAIT_KILLABLE)
         self._seccomp, self._program = settings["seccomp"], isolation.filter_argument(program)
         self._listeners, self._to_monitor = socketpair(AF_UNIX, SOCK_SEQPACKET)  # each fork sends its listener
-        self._workdirs = {role: table[b"/tmp"][0] for role, table in settings["views"].items()}
-        self._to_empty = {real for real, access in settings["views"][JOB].values() if access == WRITE}
+        self._workdirs = settings["workdirs"]
+        self._to_empty = settings["temporary"]
         self._monitors = {
             JOB: Monitor(settings["views"][JOB], settings["numbers"], self._of_job),
             SERVER: Monitor(settings["views"][SERVER], settings["numbers"], self._of_server),

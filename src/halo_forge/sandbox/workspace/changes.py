@@ -1,0 +1,107 @@
+"""Finds the files of a tree that differ from an earlier state.
+
+It runs outside the sandbox and does not use git, whose index and configuration a command can change. It compares
+content, the executable bit and link targets, as git does. Empty directories, FIFOs and sockets are not files.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import stat
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import BinaryIO, NamedTuple
+
+from halo_forge.sandbox.workspace.files import walk
+
+_CHUNK_BYTES = 65536
+
+
+@dataclass(frozen=True, slots=True)
+class File:
+    """A regular file or a symbolic link.
+
+    Attributes:
+        content: empty for a link.
+        link: the target, if it is a symbolic link.
+    """
+
+    content: bytes = b""
+    executable: bool = False
+    link: str | None = None
+
+
+class _Entry(NamedTuple):
+    status: os.stat_result
+    digest: bytes
+
+
+class Snapshot:
+    """The state of the files below `tree` when the snapshot was made."""
+
+    def __init__(self, tree: Path) -> None:
+        self._tree = tree
+        os.utime(tree.parent)
+        self._made_ns = tree.parent.stat().st_ctime_ns  # by the file system's clock, which may be coarse
+        self._entries = {path: _Entry(found, self._digest(path, found)) for path, found in self._files().items()}
+
+    def changes(self, include: Callable[[str, int], bool]) -> dict[str, File | None]:
+        """The files that were added, changed or deleted (``None``) since, as far as `include` accepts them."""
+        files = self._files()
+        changed: dict[str, File | None] = {}
+        for path in sorted(files.keys() | self._entries.keys()):
+            found = files.get(path)
+            if found is None:
+                if include(path, 0):
+                    changed[path] = None
+            elif self._differs(path, found) and include(path, found.st_size):
+                changed[path] = self._read(path, found)
+        return changed
+
+    def _files(self) -> dict[str, os.stat_result]:
+        return {
+            path: found
+            for path, found in walk(self._tree, skipped_names=(".git",))
+            if found is not None and (stat.S_ISREG(found.st_mode) or stat.S_ISLNK(found.st_mode))
+        }
+
+    def _differs(self, path: str, found: os.stat_result) -> bool:
+        before = self._entries.get(path)
+        if before is None or _shape(before.status) != _shape(found):
+            return True
+        # A command can set the time of modification, but not the ctime. A write in the same clock tick keeps it.
+        is_untouched = os.path.samestat(before.status, found) and before.status.st_ctime_ns == found.st_ctime_ns
+        if is_untouched and found.st_ctime_ns < self._made_ns:
+            return False
+        return self._digest(path, found) != before.digest
+
+    def _digest(self, path: str, found: os.stat_result) -> bytes:
+        if stat.S_ISLNK(found.st_mode):
+            return os.fsencode(os.readlink(self._tree / path))
+        digest = hashlib.sha256()
+        with self._open(path, found) as file:
+            while chunk := file.read(_CHUNK_BYTES):
+                digest.update(chunk)
+        return digest.digest()
+
+    def _read(self, path: str, found: os.stat_result) -> File:
+        if stat.S_ISLNK(found.st_mode):
+            return File(link=os.readlink(self._tree / path))
+        with self._open(path, found) as file:
+            return File(file.read(), executable=bool(found.st_mode & stat.S_IXUSR))
+
+    def _open(self, path: str, found: os.stat_result) -> BinaryIO:
+        real = f"{self._tree}/{path}"
+        if found.st_mode & stat.S_IRUSR:
+            return open(real, "rb")
+        os.chmod(real, stat.S_IRUSR)
+        try:
+            return open(real, "rb")
+        finally:
+            os.chmod(real, stat.S_IMODE(found.st_mode))
+
+
+def _shape(found: os.stat_result) -> tuple[int, int, int]:
+    return stat.S_IFMT(found.st_mode), found.st_mode & stat.S_IXUSR, found.st_size

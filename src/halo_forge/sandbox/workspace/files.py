@@ -1,0 +1,190 @@
+"""Reads and writes the files of a workspace from outside the sandbox.
+
+Commands can leave links, FIFOs and any permissions behind, and halo-forge may run as root. So paths are resolved here,
+name by name, as a command would see them. Nothing can change meanwhile, because no command runs at the same time.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import shutil
+import stat
+from collections.abc import Collection, Iterator
+from pathlib import Path, PurePosixPath
+
+from halo_forge.sandbox.base import Volume
+
+_MAX_LINKS = 40  # as in the kernel
+_LISTABLE = stat.S_IRUSR | stat.S_IXUSR
+
+
+class Files:
+    """The files of `volume`, which belong to `uid`. Methods raise OSError as `open` does."""
+
+    def __init__(self, volume: Volume, uid: int | None) -> None:
+        self._volume = volume
+        self._uid = uid
+
+    def create(self) -> None:
+        """Create the volume's directories."""
+        self._give_away(self._volume.directory)
+        for directory in (self._volume.tree, self._volume.tmp, self._volume.shared_memory):
+            self._make_directory(directory)
+
+    def unlock(self) -> None:
+        """Restore the permissions of the top directories, without which no further command could start."""
+        for directory in self._volume.mounts.values():
+            directory.chmod(0o755)
+
+    def read(self, path: str, max_bytes: int | None = None) -> bytes:
+        """The content of a regular file. One that is larger than `max_bytes` raises EFBIG."""
+        real = self._resolve(path)
+        size = _check(real, path, stat.S_IRUSR).st_size
+        if max_bytes is not None and size > max_bytes:
+            raise _error(errno.EFBIG, path)
+        return real.read_bytes()
+
+    def write(self, path: str, content: bytes, *, executable: bool | None = None) -> None:
+        """Create or overwrite a regular file. If `executable` is ``None``, an existing file keeps its permissions."""
+        real = self._resolve(path)
+        is_new = not real.exists()
+        if is_new:
+            self._make_parents(real, path)
+        else:
+            _check(real, path, stat.S_IWUSR)
+        real.write_bytes(content)
+        if is_new or executable is not None:
+            real.chmod(0o755 if executable else 0o644)
+        self._give_away(real)
+
+    def link(self, path: str, target: str) -> None:
+        """Create a symbolic link."""
+        name = PurePosixPath(path)
+        real = self._resolve(str(name.parent)) / name.name
+        self._make_parents(real, path)
+        real.symlink_to(target)
+        self._give_away(real)
+
+    def copy_tree(self, source: Path) -> None:
+        """Copy a host directory into the empty tree. Links are copied as links; FIFOs and devices are left out."""
+        rest = [(source, self._volume.tree)]
+        while rest:
+            old_directory, new_directory = rest.pop()
+            for old in old_directory.iterdir():
+                new, found = new_directory / old.name, old.lstat()
+                if stat.S_ISDIR(found.st_mode) and old != self._volume.directory:
+                    self._make_directory(new)
+                    rest.append((old, new))
+                elif stat.S_ISLNK(found.st_mode):
+                    new.symlink_to(os.readlink(old))
+                    self._give_away(new)
+                elif stat.S_ISREG(found.st_mode):
+                    shutil.copyfile(old, new)
+                    new.chmod(0o755 if found.st_mode & stat.S_IXUSR else 0o644)
+                    os.utime(new, ns=(found.st_atime_ns, found.st_mtime_ns))  # build tools compare these times
+                    self._give_away(new)
+
+    def _resolve(self, path: str) -> Path:
+        """The host path, without links, of what a command means by `path`. It need not exist."""
+        at, links = PurePosixPath("/"), 0
+        rest = list(reversed(PurePosixPath(self._volume.path, path).parts))
+        while rest:
+            name = rest.pop()
+            at = at.parent if name == ".." else at / name
+            real = self._on_host(at)
+            if real is not None and real.is_symlink():
+                links += 1
+                if links > _MAX_LINKS:
+                    raise _error(errno.ELOOP, path)
+                rest += reversed(real.readlink().parts)
+                at = at.parent
+        real = self._on_host(at)
+        if real is None:
+            raise PermissionError(errno.EACCES, "Outside the workspace", path)
+        return real
+
+    def _on_host(self, path: PurePosixPath) -> Path | None:
+        for name, directory in self._volume.mounts.items():
+            for top in (directory, name):  # without a sandbox, links hold real paths
+                if path.is_relative_to(top):
+                    return directory / path.relative_to(top)
+        return None
+
+    def _make_parents(self, real: Path, path: str) -> None:
+        missing = [parent for parent in real.parents if not parent.exists()]
+        mode = real.parents[len(missing)].stat().st_mode
+        if not stat.S_ISDIR(mode):
+            raise _error(errno.ENOTDIR, path)
+        if not mode & stat.S_IWUSR:
+            raise _error(errno.EACCES, path)
+        for parent in reversed(missing):
+            self._make_directory(parent)
+
+    def _make_directory(self, real: Path) -> None:
+        real.mkdir()
+        real.chmod(0o755)  # whatever the umask is
+        self._give_away(real)
+
+    def _give_away(self, real: Path) -> None:
+        if self._uid is not None:
+            os.lchown(real, self._uid, self._uid)
+
+
+def walk(top: Path, skipped_names: Collection[str] = ()) -> Iterator[tuple[str, os.stat_result | None]]:
+    """The relative path and status of everything below `top`, without following links.
+
+    A directory that can't be listed, for example because it is nested too deeply, comes once more with ``None``.
+    """
+    rest = [""]
+    while rest:
+        prefix = rest.pop()
+        try:
+            with os.scandir(f"{top}/{prefix}") as entries:
+                for entry in entries:
+                    if entry.name not in skipped_names and (found := _status(entry)) is not None:
+                        yield prefix + entry.name, found
+                        if stat.S_ISDIR(found.st_mode):
+                            _make_listable(entry.path, found)
+                            rest.append(f"{prefix}{entry.name}/")
+        except (FileNotFoundError, NotADirectoryError):
+            continue  # a running command has removed it
+        except OSError:
+            yield prefix, None
+
+
+def _status(entry: os.DirEntry[str]) -> os.stat_result | None:
+    try:
+        return entry.stat(follow_symlinks=False)
+    except FileNotFoundError:
+        return None
+
+
+def _make_listable(path: str, found: os.stat_result) -> None:
+    """Let an ordinary user list a directory that a command has locked."""
+    if found.st_mode & _LISTABLE == _LISTABLE or os.geteuid() != found.st_uid:
+        return
+    with contextlib.ExitStack() as stack:
+        stack.callback(os.close, fd := os.open(path, os.O_PATH | os.O_NOFOLLOW))
+        if os.path.samestat(os.fstat(fd), found):  # a running command may have put a link into the path
+            os.chmod(f"/proc/self/fd/{fd}", stat.S_IMODE(found.st_mode) | _LISTABLE)
+
+
+def _check(real: Path, path: str, permission: int) -> os.stat_result:
+    """The status of a regular file whose owner has `permission`. The answer is the same if halo-forge runs as root."""
+    try:
+        found = real.lstat()
+    except OSError as error:
+        raise _error(error.errno or errno.EIO, path) from None  # without the host's path
+    if stat.S_ISDIR(found.st_mode):
+        raise _error(errno.EISDIR, path)
+    if not stat.S_ISREG(found.st_mode):
+        raise OSError(errno.EINVAL, "Not a regular file", path)
+    if not found.st_mode & permission:
+        raise _error(errno.EACCES, path)
+    return found
+
+
+def _error(number: int, path: str) -> OSError:
+    return OSError(number, os.strerror(number), path)

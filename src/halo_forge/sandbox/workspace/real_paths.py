@@ -1,0 +1,31 @@
+"""Translates the paths of a workspace that has no sandbox (``--unsafe``), where nothing can be mounted or redirected.
+
+Commands and their variables get the real paths. Output and files get the workspace's paths back. Limits: a path inside
+a file that no command wrote is not translated, and a command that searches for such a path searches for the real one.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+
+
+class RealPaths:
+    """Translates between the paths that are the keys of `mounts` and the real ones. Paths below `kept` stay."""
+
+    def __init__(self, mounts: Mapping[str, Path], kept: Iterable[Path] = ()) -> None:
+        self._mounts = mounts
+        self._real = {str(path): str(path) for path in kept} | {name: str(real) for name, real in mounts.items()}
+        names = "|".join(map(re.escape, sorted(self._real, key=len, reverse=True)))
+        self._whole_name = re.compile(rf"(?<![\w.~/)}}])(?:{names})(?![\w.-])")
+
+    def to_real(self, text: str) -> str:
+        """`text` with real paths."""
+        return self._whole_name.sub(lambda found: self._real[found[0]], text) if self._mounts else text
+
+    def from_real(self, content: bytes) -> bytes:
+        """`content` without real paths."""
+        for name, real in self._mounts.items():
+            content = content.replace(bytes(real), name.encode())
+        return content

@@ -1,0 +1,338 @@
+"""`Workspace` runs shell commands, one after the other, on files that stay."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import os
+import shlex
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path, PurePosixPath
+from typing import Self
+
+from halo_forge.errors import JudgeError, SandboxError, UserError, quote_path
+from halo_forge.sandbox.base import (
+    AUTO,
+    PAYLOAD_FD,
+    SANDBOX_NAMES,
+    WORKDIR,
+    Command,
+    ResourceLimits,
+    Sandbox,
+    Tier,
+    Volume,
+    named_tier,
+)
+from halo_forge.sandbox.workspace.changes import File, Snapshot
+from halo_forge.sandbox.workspace.files import Files
+from halo_forge.sandbox.workspace.real_paths import RealPaths
+from halo_forge.types import Execution, KilledBy
+
+PROGRAMS = f"{WORKDIR}/.local/bin"
+"""The directory with the links of ``Workspace(programs=...)``. It is first on the default PATH."""
+_BASH = "/bin/bash"
+_SYSTEM = ("bin", "dev", "etc", "lib", "lib32", "lib64", "libx32", "proc", "sbin", "tmp", "usr")
+_MAX_ARGUMENT_BYTES = 100_000  # the kernel refuses an argument of 128 KiB
+_RUN_PAYLOAD = 'eval "set --; $(/bin/cat <&"$1")"'
+_CANNOT_EXECUTE = 126  # as in a shell
+
+
+class Workspace:
+    """A tree of files in a sandbox, and a new bash for each command. The tree and /tmp outlive the commands.
+
+    Use it as a context manager, or call `close`. Calls from several threads take turns; different workspaces run side
+    by side.
+
+    Args:
+        files: the initial files by relative path, or a host directory, which is copied.
+        path: where commands see the tree, and start.
+        env: variables for every command. Nothing is inherited from halo-forge.
+        read_only, hidden: see `Command`.
+        programs: name -> path of programs to link into `PROGRAMS`. They must lie below /usr or `read_only`.
+        sandbox: an open sandbox, which stays open, or ``auto``, ``strict``, ``confined`` or ``unsafe``.
+        timeout_s: elapsed time of a command. Time in which it waits for a CPU does not count.
+        cpu_s: CPU time of a command's processes together; by default as much as its timeout.
+        output_bytes: size of a command's stdout and of its stderr, each.
+        memory_mb: memory of a command's processes together.
+        disk_mb: size of the tree and /tmp together.
+        processes: number of a command's processes and threads at the same time.
+
+    Attributes:
+        path: as given.
+        tier: the kind of sandbox in use.
+
+    Raises:
+        UserError: an argument is invalid, the files can't be copied, or no sandbox works.
+    """
+
+    def __init__(
+        self,
+        files: Mapping[str, str | bytes | File] | str | os.PathLike[str] | None = None,
+        *,
+        path: str = "/workspace",
+        env: Mapping[str, str] | None = None,
+        read_only: Sequence[Path] = (),
+        hidden: Sequence[Path] = (),
+        programs: Mapping[str, Path] | None = None,
+        sandbox: Sandbox | str = AUTO,
+        timeout_s: float = 120.0,
+        cpu_s: float | None = None,
+        output_bytes: int = 10 * 1024 * 1024,
+        memory_mb: int = 4096,
+        disk_mb: int = 4096,
+        processes: int = 256,
+    ) -> None:
+        _check_positive(timeout_s=timeout_s, cpu_s=cpu_s, output_bytes=output_bytes)
+        _check_positive(memory_mb=memory_mb, disk_mb=disk_mb, processes=processes)
+        self._read_only = tuple(Path(os.path.abspath(directory)) for directory in read_only)
+        self._hidden = tuple(map(Path, hidden))
+        self.path = _checked_path(path, self._read_only)
+        self._env = _checked_env(env)
+        self._timeout_s, self._cpu_s = timeout_s, cpu_s
+        self._limits = ResourceLimits(
+            cpu_s=0,  # the times and the size of a file are set for each command
+            file_mb=0,
+            tmp_mb=0,
+            memory_mb=memory_mb,
+            output_bytes=output_bytes,
+            processes=processes,
+            address_space=False,
+        )
+        self._lock = threading.Lock()
+        self._is_open = True
+        with contextlib.ExitStack() as held:
+            try:
+                self._open(_opened(sandbox, held), held)
+                self._fill({} if files is None else files, programs or {})
+                self._measure(disk_mb)
+            except OSError as error:
+                reason = f"{error.strerror}: {quote_path(error.filename)}" if error.filename else error.strerror
+                raise SandboxError(f"the workspace can't be set up: {reason}") from error
+            self._held = held.pop_all()
+
+    def _open(self, sandbox: Sandbox, held: contextlib.ExitStack) -> None:
+        # These modules need Linux.
+        from halo_forge.sandbox.confined.directory import LockedDirectory, remove_abandoned, temporary_directory
+        from halo_forge.sandbox.environment import PATH
+        from halo_forge.sandbox.spawned import Guard
+
+        self.tier = sandbox.tier
+        parent = temporary_directory()
+        remove_abandoned(parent)
+        # The files are removed first: until then, the guard must watch them and no other job may get their user id.
+        outlives_files = held.enter_context(contextlib.ExitStack())
+        directory = held.enter_context(contextlib.closing(LockedDirectory(parent)))
+        outlives_files.callback(Guard(directory.path).close)
+        self._volume = Volume(directory.path, self.path)
+        self._session = sandbox.open_session(self._volume)
+        outlives_files.callback(self._session.close)
+        self._files = Files(self._volume, self._session.uid)
+        self._files.create()
+        self._paths = RealPaths(self._volume.mounts if self.tier is Tier.UNSAFE else {}, self._read_only)
+        self._env = {"PATH": f"{PROGRAMS}:{PATH}", "PWD": self.path, "USER": "sandbox", **self._env}
+
+    def _fill(
+        self, files: Mapping[str, str | bytes | File] | str | os.PathLike[str], programs: Mapping[str, Path]
+    ) -> None:
+        if isinstance(files, Mapping):
+            for name, content in files.items():
+                self._put(name, content)
+        else:
+            self._files.copy_tree(Path(files).resolve())
+        for name, program in programs.items():
+            self._files.link(f"{PROGRAMS}/{name}", str(program))
+
+    def _measure(self, disk_mb: int) -> None:
+        from halo_forge.sandbox.workspace.disk import DiskGauge  # needs Linux
+
+        self._gauge = DiskGauge(self._volume.directory, disk_mb, self._session.uid)
+        self._base = Snapshot(self._volume.tree)
+
+    def run(
+        self,
+        command: str,
+        *,
+        stdin: bytes | str = b"",
+        cwd: str | None = None,
+        env: Mapping[str, str] | None = None,
+        timeout_s: float | None = None,
+        cpu_s: float | None = None,
+        output_bytes: int | None = None,
+        merge_stderr: bool = False,
+    ) -> Execution:
+        """Run `command` in a new bash. When bash exits or a limit is reached, all processes of the command are killed.
+
+        Args:
+            cwd: where it starts, absolute or relative to the tree.
+            env: variables in addition to those of the workspace.
+            timeout_s, cpu_s, output_bytes: limits in place of those of the workspace.
+            merge_stderr: whether stderr goes to stdout, in the order in which they were written.
+
+        Returns:
+            The exit code, the output so far, and the limit that the command reached, if any.
+
+        Raises:
+            JudgeError: the sandbox itself failed. The command may have run in part, and the files stay.
+        """
+        _check_positive(timeout_s=timeout_s, cpu_s=cpu_s, output_bytes=output_bytes)
+        if "\0" in command:  # a model can write this, so it is not the caller's mistake
+            return _refused(b"bash: a command cannot contain a NUL byte\n", merge_stderr)
+        timeout_s = timeout_s or self._timeout_s
+        variables = {name: self._paths.to_real(value) for name, value in (self._env | _checked_env(env)).items()}
+        argv, payload = _bash(self._paths.to_real(command), cwd and self._paths.to_real(cwd))
+        with self._turn():
+            self._gauge.start()
+            limits = replace(
+                self._limits,
+                wall_limit_s=timeout_s,
+                cpu_s=cpu_s or self._cpu_s or timeout_s,
+                output_bytes=output_bytes or self._limits.output_bytes,
+                file_mb=self._gauge.file_mb,
+            )
+            job = Command(
+                argv,
+                limits,
+                stdin=_encoded(stdin),
+                payload=payload,
+                read_only=self._read_only,
+                hidden=self._hidden,
+                env=variables,
+                merge_stderr=merge_stderr,
+            )
+            try:
+                result = self._session.run(job, self._gauge)
+            finally:
+                self._files.unlock()
+            if self._gauge.exceeds_disk_limit(()) and result.killed_by is None:
+                result = replace(result, killed_by=KilledBy.FILES)
+        return replace(result, stdout=self._paths.from_real(result.stdout), stderr=self._paths.from_real(result.stderr))
+
+    def read(self, path: str, *, max_bytes: int | None = None) -> bytes:
+        """The content of a file in the tree or in /tmp. A relative path starts at the tree.
+
+        Raises:
+            OSError: as `open` does; PermissionError if the path or a link leads elsewhere; EFBIG above `max_bytes`.
+        """
+        with self._turn():
+            return self._paths.from_real(self._files.read(os.fspath(path), max_bytes))
+
+    def write(self, path: str, content: str | bytes | File) -> None:
+        """Create or overwrite a file in the tree or in /tmp, and create the directories above it.
+
+        Raises:
+            OSError: as for `read`.
+        """
+        with self._turn():
+            self._gauge.add(self._put(path, content))
+
+    def _put(self, path: str, content: str | bytes | File) -> int:
+        """Write a file or a link, and return its size."""
+        if not isinstance(content, File):
+            self._files.write(path, data := _encoded(content))
+            return len(data)
+        if content.link is None:
+            self._files.write(path, content.content, executable=content.executable)
+        else:
+            self._files.link(path, content.link)
+        return len(content.content)
+
+    def mark(self) -> None:
+        """Make the present state of the tree the base of `changes`."""
+        with self._turn():
+            self._base = Snapshot(self._volume.tree)
+
+    def changes(self, include: Callable[[str, int], bool] = lambda path, size: True) -> dict[str, File | None]:
+        """The files of the tree that differ from the initial ones, or from those at the last `mark`.
+
+        Args:
+            include: gets the relative path and the size of each changed file, 0 for a deleted one. Files that it
+                rejects are left out, and are never loaded.
+
+        Returns:
+            Relative path -> the file as it is now, or ``None`` if it was deleted. Sorted, and without any ``.git``.
+        """
+        with self._turn():
+            changes = self._base.changes(include)
+        return {path: file and self._without_real_paths(file) for path, file in changes.items()}
+
+    def _without_real_paths(self, file: File) -> File:
+        link = file.link and os.fsdecode(self._paths.from_real(os.fsencode(file.link)))
+        return replace(file, content=self._paths.from_real(file.content), link=link)
+
+    def close(self) -> None:
+        """Wait for a running command, then remove the files. May be called twice."""
+        with self._lock:
+            self._is_open = False
+            self._held.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    @contextlib.contextmanager
+    def _turn(self) -> Iterator[None]:
+        with self._lock:
+            if not self._is_open:
+                raise JudgeError("the workspace is closed")
+            yield
+
+
+def _opened(sandbox: Sandbox | str, held: contextlib.ExitStack) -> Sandbox:
+    from halo_forge.sandbox.registry import open_sandbox  # needs Linux
+
+    if not isinstance(sandbox, str):
+        return sandbox
+    names = (*SANDBOX_NAMES, Tier.UNSAFE.value)
+    if sandbox not in names:
+        raise UserError(f"there is no sandbox {sandbox!r}; give one of {', '.join(names)}")
+    return held.enter_context(contextlib.closing(open_sandbox(unsafe=sandbox == Tier.UNSAFE, tier=named_tier(sandbox))))
+
+
+def _bash(command: str, cwd: str | None) -> tuple[tuple[str, ...], bytes | None]:
+    """The arguments that run `command`, and the payload that holds it if it is too long for an argument."""
+    text = _encoded(command)
+    if len(text) > _MAX_ARGUMENT_BYTES:
+        return _in_directory(cwd, (_BASH, "-c", _RUN_PAYLOAD, "bash", PAYLOAD_FD)), text
+    return _in_directory(cwd, (_BASH, "-c", "--", os.fsdecode(text), "bash")), None
+
+
+def _in_directory(cwd: str | None, argv: tuple[str, ...]) -> tuple[str, ...]:
+    return (_BASH, "-c", f'cd -- {shlex.quote(cwd)} && exec "$@"', "bash", *argv) if cwd else argv
+
+
+def _refused(message: bytes, merge_stderr: bool) -> Execution:
+    stdout, stderr = (message, b"") if merge_stderr else (b"", message)
+    return Execution(_CANNOT_EXECUTE, None, stdout, stderr, cpu_s=0.0, wall_s=0.0)
+
+
+def _encoded(content: str | bytes) -> bytes:
+    return content.encode(errors="replace") if isinstance(content, str) else content  # JSON allows lone surrogates
+
+
+def _check_positive(**limits: float | None) -> None:
+    for name, value in limits.items():
+        if value is not None and not 0 < value < math.inf:
+            raise UserError(f"{name} must be a finite number above 0, not {value!r}")
+
+
+def _checked_env(env: Mapping[str, str] | None) -> dict[str, str]:
+    for name, value in (env or {}).items():
+        if not name or "=" in name or "\0" in name + value:
+            raise UserError(f"{name!r} can't be set as an environment variable")
+    return dict(env or {})
+
+
+def _checked_path(path: str, read_only: Sequence[Path]) -> str:
+    tree = PurePosixPath(path)
+    if tree.root != "/" or not tree.name or ".." in tree.parts or tree.parts[1] in _SYSTEM:
+        raise UserError(f"the workspace can't be at {path!r}; give an absolute path of its own, such as /workspace")
+    for directory in read_only:
+        if directory.is_relative_to(tree) or tree.is_relative_to(directory) or directory == Path(WORKDIR):
+            raise UserError(f"{quote_path(directory)} can't be read-only, because it overlaps {tree} or is {WORKDIR}")
+        if not os.path.lexists(directory):
+            raise UserError(f"{quote_path(directory)} can't be shown in the workspace, because it does not exist")
+    return str(tree)

@@ -1,0 +1,43 @@
+"""`hf.Workspace`: the sandbox's workspace, with a Python in it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from halo_forge.sandbox import workspace
+from halo_forge.sandbox.workspace import File
+
+
+class Workspace(workspace.Workspace):
+    """A tree of files in a sandbox, and a new bash for each command. The tree and /tmp outlive the commands.
+
+    Args:
+        python: a virtual environment, or its ``python``, to put first on PATH, read-only. By default ``python`` is the
+            Python that runs halo-forge, with only its standard library.
+        options: see `halo_forge.sandbox.workspace.Workspace`, which also describes the other arguments.
+    """
+
+    def __init__(
+        self,
+        files: Mapping[str, str | bytes | File] | str | os.PathLike[str] | None = None,
+        *,
+        python: str | os.PathLike[str] | None = None,
+        env: Mapping[str, str] | None = None,
+        read_only: Sequence[Path] = (),
+        programs: Mapping[str, Path] | None = None,
+        **options: Any,
+    ) -> None:
+        from halo_forge.verifiers.python.interpreter import find_interpreter, own_interpreter  # needs Linux
+
+        interpreter = own_interpreter() if python is None else find_interpreter(os.fspath(python))
+        links = dict.fromkeys(("python", "python3"), interpreter.executable) if python is None else {}
+        super().__init__(
+            files,
+            env={**interpreter.env, **(env or {})},
+            read_only=(*interpreter.read_only, *read_only),
+            programs={**links, **(programs or {})},
+            **options,
+        )
