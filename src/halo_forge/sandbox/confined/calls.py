@@ -84,6 +84,8 @@ _MONITORED: _Calls = {
     "utimensat": (280, 88),
     "vfork": (58, None),
 }
+_MONITORED_IN_WORKSPACES: _Calls = {"getcwd": (79, 17)}
+_RESTARTED = ("chdir", "execve")
 _DENIED: _Calls = {
     "ioprio_set": (251, 30),
     "mq_open": (240, 180),
@@ -127,9 +129,9 @@ def is_supported() -> bool:
     return platform.machine() in _MACHINES
 
 
-def monitored_calls(machine: str | None = None) -> dict[str, int]:
+def monitored_calls(machine: str | None = None, *, in_workspace: bool = False) -> dict[str, int]:
     """The numbers, by name, of the system calls that the seccomp filter hands to a monitoring process."""
-    return _numbers(_MONITORED, machine)
+    return _numbers(_MONITORED | _MONITORED_IN_WORKSPACES if in_workspace else _MONITORED, machine)
 
 
 def seccomp_call() -> int:
@@ -137,9 +139,15 @@ def seccomp_call() -> int:
     return _numbers(_DENIED, None)["seccomp"]
 
 
-@functools.cache
-def filter_program(machine: str | None = None) -> bytes:
-    """The seccomp filter (classic BPF) for this machine's architecture, or for `machine`."""
+@functools.lru_cache(maxsize=8)
+def filter_program(machine: str | None = None, token: int = 0) -> bytes:
+    """The seccomp filter (classic BPF) for this machine's architecture, or for `machine`.
+
+    Args:
+        token: for a workspace, the secret sixth argument with which the monitor restarts a chdir or an execve that it
+            has checked (`halo_forge.sandbox.zygote.restart`). A job that guessed it could skip that check. It would
+            gain no more than by changing the path from a second thread, which the monitor can't prevent either.
+    """
     labels: dict[int, str] = {}
     groups = {"monitored": _MONITORED, "denied": _DENIED, "missing": _MISSING, "unsupported": _UNSUPPORTED}
     for label, calls in groups.items():
@@ -162,6 +170,10 @@ def filter_program(machine: str | None = None) -> bytes:
         "no terminal": fail(errno.ENOTTY),
         "unsupported": fail(errno.EOPNOTSUPP),
     }
+    if token:
+        labels |= dict.fromkeys(_numbers(_MONITORED_IN_WORKSPACES, machine).values(), "monitored")
+        labels |= {monitored_calls(machine)[name]: "restarted" for name in _RESTARTED}
+        blocks = one_of("restarted", argument(5), (token,), "allowed", "monitored") | blocks
     return seccomp.extended_program(_machine(machine), labels, blocks, _FIRST_UNKNOWN)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
+import secrets
 import socket
 import subprocess
 import sys
@@ -27,6 +28,7 @@ _START = (
     "exec_programs(int(sys.argv[2]))"
 )
 _UNUSED_LIMITS = ResourceLimits(cpu_s=0, memory_mb=0, output_bytes=0, file_mb=0, tmp_mb=0, processes=0)
+_MAX_TOKEN = 2**32 - 1  # the filter compares 32 bits
 _CLEAN_UP_TIMEOUT_S = 120.0  # to remove a job's files from a slow disk
 
 
@@ -79,7 +81,8 @@ def start_zygote(
         uid = held.enter_context(user)
         directory = held.enter_context(contextlib.closing(ZygoteDirectory(parent)))
         directory.fill(kind.start.files, uid)
-        settings = _settings(directory, kind.start, uid, landlock, volume)
+        token = 0 if volume is None else 1 + secrets.randbelow(_MAX_TOKEN)
+        settings = _settings(directory, kind.start, uid, landlock, volume) | {"token": token}
         workdir = str(directory.workdir("job")) if volume is None else WORKDIR
         control, its_control = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         held.enter_context(control).setblocking(False)
@@ -97,7 +100,7 @@ def start_zygote(
         writable = directory.workdir("job"), directory.shared_memory("job")
         zygote = ConfinedZygote(process, control, uid, None, workdir=workdir, writable=writable)
         try:
-            zygote.wait_until_ready(calls.filter_program(), settings)
+            zygote.wait_until_ready(calls.filter_program(token=token), settings)
         except BaseException:
             zygote.close()
             raise
@@ -115,7 +118,9 @@ def _settings(
     writable = [directory.path, Path("/proc"), *mounts.real_paths(shared, DEVICE)]
     workdirs = {role: directory.workdir(role) for role in ROLES}
     temporary = [directory.workdir("job"), directory.shared_memory("job")]
+    aliases = {}
     if volume is not None:
+        aliases = {bytes(real): os.fsencode(path) for path, real in volume.mounts.items()}
         writable.append(volume.directory)
         workdirs["job"], temporary = volume.tree, [volume.shared_memory]
     return {
@@ -128,7 +133,8 @@ def _settings(
         "views": {role.encode(): mounts.view_table(shared, directory, role, volume) for role in ROLES},
         "workdirs": {role.encode(): bytes(path) for role, path in workdirs.items()},
         "temporary": list(map(bytes, temporary)),
-        "numbers": calls.monitored_calls(),
+        "numbers": calls.monitored_calls(in_workspace=volume is not None),
+        "aliases": aliases,
         "seccomp": calls.seccomp_call(),
     }
 

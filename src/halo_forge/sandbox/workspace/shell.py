@@ -108,7 +108,7 @@ class Workspace:
                 self._fill({} if files is None else files, programs or {})
                 self._measure(disk_mb)
             except OSError as error:
-                reason = f"{error.strerror}: {quote_path(error.filename)}" if error.filename else error.strerror
+                reason = f"{error.strerror}: {quote_path(str(error.filename))}" if error.filename else error.strerror
                 raise SandboxError(f"the workspace can't be set up: {reason}") from error
             self._held = held.pop_all()
 
@@ -332,7 +332,9 @@ def _checked_path(path: str, read_only: Sequence[Path]) -> str:
         raise UserError(f"the workspace can't be at {path!r}; give an absolute path of its own, such as /workspace")
     for directory in read_only:
         if directory.is_relative_to(tree) or tree.is_relative_to(directory) or directory == Path(WORKDIR):
-            raise UserError(f"{quote_path(directory)} can't be read-only, because it overlaps {tree} or is {WORKDIR}")
+            raise UserError(
+                f"{quote_path(str(directory))} can't be read-only, because it overlaps {tree} or is {WORKDIR}"
+            )
         if not os.path.lexists(directory):
-            raise UserError(f"{quote_path(directory)} can't be shown in the workspace, because it does not exist")
+            raise UserError(f"{quote_path(str(directory))} can't be shown in the workspace, because it does not exist")
     return str(tree)

@@ -85,6 +85,14 @@ class Caller:
         for fd in self._held:
             os.close(fd)
 
+    def is_waiting(self) -> bool:
+        """Whether the thread still waits for an answer."""
+        try:
+            ioctl(self._listener, _IS_VALID, _ID.pack(self._id))
+        except OSError:
+            return False
+        return True
+
     def status(self, name: bytes) -> bytes:
         """A value of /proc/PID/status."""
         return field(b"/proc/%d/status" % self.thread, name)

@@ -61,6 +61,11 @@ class ConfinedForker(Forker):
 
     def __init__(self, control: Socket, program: bytes, settings: dict[str, Any]) -> None:
         isolation.call(*isolation.BLOCK_SIGNALS)
+        # First, because a monitor may import modules, which are out of reach once the zygote is confined.
+        self._monitors = {
+            role: Monitor(settings["views"][role], settings["numbers"], tops, settings["aliases"], settings["token"])
+            for role, tops in ((JOB, self._of_job), (SERVER, self._of_server))
+        }
         confinement.drop_privileges(settings["uid"], ignores_permissions=settings["ignores_permissions"])
         _leave_keeper(control, settings["directory"])
         if abi := settings["landlock"]:
@@ -71,10 +76,6 @@ class ConfinedForker(Forker):
         self._listeners, self._to_monitor = socketpair(AF_UNIX, SOCK_SEQPACKET)  # each fork sends its listener
         self._workdirs = settings["workdirs"]
         self._to_empty = settings["temporary"]
-        self._monitors = {
-            JOB: Monitor(settings["views"][JOB], settings["numbers"], self._of_job),
-            SERVER: Monitor(settings["views"][SERVER], settings["numbers"], self._of_server),
-        }
         self._umask = os.umask(0)  # the monitor applies the caller's umask instead
         self._children = os.open(b"/proc/self/task/%d/children" % os.getpid(), os.O_RDONLY)
         super().__init__(control)

@@ -125,7 +125,7 @@ class FileCalls:
         node = self._find(caller, at, path, _NOFOLLOW)
         if not node.link or signed(size) <= 0:
             raise error(errno.EINVAL if node.mode else errno.ENOENT)
-        caller.write(result, link := node.link[: signed(size)])
+        caller.write(result, link := self._view.alias(node.link)[: signed(size)])
         return len(link)
 
     def execveat(self, caller: Caller, at: int, path: int, _argv: int, _env: int, flags: int, *_: int) -> int:

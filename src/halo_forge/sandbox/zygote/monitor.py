@@ -1,7 +1,7 @@
 """The monitor of a job: it handles the system calls that the seccomp filter stops, which replaces namespaces.
 
-The handlers are in `file_calls`, `socket_calls` and `process_calls`. Once the monitor has stopped listening, all those
-calls fail, so what is left of a job can neither open a file nor start a process.
+The handlers are in `file_calls`, `alias_calls`, `socket_calls` and `process_calls`. Once the monitor has stopped
+listening, all those calls fail, so what is left of a job can neither open a file nor start a process.
 """
 
 from __future__ import annotations
@@ -31,17 +31,31 @@ class Monitor:
     Args:
         numbers: name -> number of the calls that the filter stops.
         tops: see `ProcessCalls`.
+        aliases: see `View`. Only a workspace has any.
+        token: see `Restarter`.
 
     Attributes:
         listener: becomes readable when a call waits; -1 between jobs.
     """
 
-    def __init__(self, table: Table, numbers: dict[str, int], tops: Callable[[], list[int]]) -> None:
+    def __init__(
+        self,
+        table: Table,
+        numbers: dict[str, int],
+        tops: Callable[[], list[int]],
+        aliases: dict[bytes, bytes],
+        token: int,
+    ) -> None:
         self.listener = -1
         self.processes = ProcessCalls(tops)
-        view = View(table, self.processes.is_member)
+        view = View(table, self.processes.is_member, aliases)
         handlers = FileCalls(view, numbers, self.processes.clone).handlers()
         handlers |= SocketCalls(view).handlers() | self.processes.handlers()
+        if aliases:
+            from .alias_calls import AliasCalls
+            from .restart import Restarter
+
+            handlers |= AliasCalls(view, Restarter(token, lambda pid: pid in tops())).handlers()
         self._handlers = {number: handlers[name] for name, number in numbers.items()}
         self._memory = Memory()
         self._change_memory = {numbers.get(name) for name in ("clone", "fork", "vfork", "execve", "execveat")}

@@ -59,9 +59,11 @@ class View:
 
     Args:
         is_member: whether a process id is one of the job's.
+        aliases: real path -> path in the view, of directories whose real path jobs are not told.
     """
 
-    def __init__(self, table: Table, is_member: Callable[[int], bool]) -> None:
+    def __init__(self, table: Table, is_member: Callable[[int], bool], aliases: dict[bytes, bytes]) -> None:
+        self._aliases = aliases
         self._table = table
         self._is_member = is_member
         self._root = _stat_node(b"", *table[b"/"])
@@ -79,7 +81,7 @@ class View:
         if not path:
             raise error(errno.ENOENT)
         if path[0] != ord("/"):
-            start = os.readlink(_link_of(caller, directory))
+            start = self.alias(os.readlink(_link_of(caller, directory)))
             if not start.startswith(b"/"):
                 raise error(errno.ENOTDIR)
             path = start + b"/" + path
@@ -130,6 +132,13 @@ class View:
         else:
             access = READ
         return Node(name, real, access, os.fstat(fd).st_mode)
+
+    def alias(self, real: bytes) -> bytes:
+        """The path that a job is told for a real path."""
+        for directory, alias in self._aliases.items():
+            if real == directory or real.startswith(directory + b"/"):
+                return alias + real[len(directory) :]
+        return real
 
     def may_change(self, node: Node) -> bool:
         """Whether a job may create, remove or change this file."""

@@ -1,0 +1,163 @@
+"""Makes a stopped system call start again with other arguments.
+
+The monitor can't change directory or exec for a caller, and seccomp can't change the arguments of a call. So the
+monitor traces the calling thread during this one call (ptrace(2)), which needs no right beyond the one to read the
+thread's memory. It puts the new arguments on the thread's stack, below the stack pointer, as the kernel does with a
+signal frame. Afterwards it restores the registers. Jobs themselves can't use ptrace.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import os
+import time
+from _signal import SIGCHLD, SIGTRAP, sigtimedwait  # type: ignore[import-not-found]
+from sys import byteorder
+
+from .caller import ANSWERED, error
+from .syscalls import syscall
+
+TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from .caller import Caller
+
+WORD_BYTES = 8
+_IS_X86 = os.uname().machine == "x86_64"
+_PTRACE = 101 if _IS_X86 else 117
+# Positions in the kernel's user_regs_struct, on x86_64 and on aarch64
+_FIRST, _SECOND, _SIXTH, _RESULT, _STACK = (14, 13, 8, 10, 19) if _IS_X86 else (0, 1, 5, 0, 31)
+_Registers = ctypes.c_uint64 * (27 if _IS_X86 else 34)
+_DETACH, _SYSCALL, _GET_REGISTERS, _SET_REGISTERS, _SEIZE, _INTERRUPT = 17, 24, 0x4204, 0x4205, 0x4206, 0x4207
+_GENERAL_REGISTERS, _MARK_SYSCALL_STOPS = 1, 1
+_AT_SYSCALL, _INTERRUPTED = SIGTRAP | 0x80, SIGTRAP | 0x8000  # why a thread has stopped
+_ERESTARTNOINTR = 513  # on the way back to the program, the kernel turns this error into a new start of the call
+_RED_ZONE_BYTES = 128  # below the stack pointer; functions may use it
+_ALL_CHILDREN = 0x40000000  # __WALL
+_POLL_EVERY_S, _MAX_WAIT_S = 0.05, 60.0
+
+
+class Restarter:
+    """Restarts calls with other arguments.
+
+    Args:
+        token: the filter lets a call pass without the monitor if this is its sixth argument.
+        is_child: whether a process is a child of the monitor, which other code reaps.
+    """
+
+    def __init__(self, token: int, is_child: Callable[[int], bool]) -> None:
+        self._token = token
+        self._is_child = is_child
+
+    def restart(self, caller: Caller, path: bytes, argv: Sequence[bytes | int] | None = None) -> int:
+        """Let the kernel perform the caller's chdir or execve with `path`, and with `argv` if there is one.
+
+        Args:
+            argv: new strings, and addresses of strings that the caller has.
+        """
+        thread, process = caller.thread, int(caller.status(b"Tgid"))
+        _ptrace(_SEIZE, thread, 0, _MARK_SYSCALL_STOPS)
+        is_waiting = caller.is_waiting()  # otherwise a signal came first, and the thread may be anywhere
+        stop = 0
+        try:
+            _ptrace(_INTERRUPT, thread)
+            try:  # noqa: SIM105 - importing contextlib takes longer than all that is done here
+                caller.answer(0, _ERESTARTNOINTR)
+            except OSError:
+                pass  # before Linux 5.19, the interruption has ended its wait, to the same effect
+            thread, stop = self._wait(thread, process)
+            if is_waiting and stop == _INTERRUPTED:
+                _ptrace(_SYSCALL, thread)
+                thread, stop = self._wait(thread, process)
+            if stop == _AT_SYSCALL:
+                thread = self._perform(caller, process, path, argv)
+            # If a signal has stopped it, the thread gets that signal, and then makes its call again.
+            _ptrace(_DETACH, thread, 0, stop if stop < _AT_SYSCALL else 0)
+        except ProcessLookupError:  # it was killed
+            self._release(thread, process)
+        return ANSWERED
+
+    def _perform(self, caller: Caller, process: int, path: bytes, argv: Sequence[bytes | int] | None) -> int:
+        """Run the call from its entry to its exit. Returns the thread's id, which an exec can change."""
+        thread = caller.thread
+        before = _transfer(_GET_REGISTERS, thread, _Registers())
+        changed = _Registers(*before)
+        try:
+            changed[_FIRST], addresses = _push(caller, before[_STACK] - _RED_ZONE_BYTES, path, argv or ())
+        except OSError:
+            changed[_FIRST] = 0  # its stack is too small; the call fails with EFAULT
+        else:
+            changed[_SECOND] = before[_SECOND] if argv is None else addresses
+        changed[_SIXTH] = self._token
+        _transfer(_SET_REGISTERS, thread, changed)
+        _ptrace(_SYSCALL, thread)
+        thread, _ = self._wait(thread, process)
+        after = _transfer(_GET_REGISTERS, thread, _Registers())
+        if after[_SIXTH] == self._token:  # an exec that succeeds clears the registers
+            for register in {_FIRST, _SECOND, _SIXTH} - {_RESULT}:
+                after[register] = before[register]
+            _transfer(_SET_REGISTERS, thread, after)
+        return thread
+
+    def _wait(self, thread: int, process: int) -> tuple[int, int]:
+        """Wait until the traced thread stops. Returns its id and why it stopped.
+
+        Raises:
+            ProcessLookupError: it has ended.
+        """
+        end = time.monotonic() + _MAX_WAIT_S
+        while time.monotonic() < end:
+            try:
+                found = os.waitid(os.P_PID, thread, os.WEXITED | os.WNOHANG | os.WNOWAIT | _ALL_CHILDREN)
+            except ChildProcessError:
+                if thread == process:
+                    raise error(errno.ESRCH) from None
+                thread = process  # a thread that execs takes over the id of its process
+                continue
+            if found is None:
+                sigtimedwait((SIGCHLD,), _POLL_EVERY_S)  # a blocking waitid would not notice the change of id
+            elif found.si_code == os.CLD_TRAPPED:
+                return thread, found.si_status
+            else:
+                raise error(errno.ESRCH)
+        raise SystemExit("a traced thread does not stop")  # the keeper ends the job
+
+    def _release(self, thread: int, process: int) -> None:
+        """Let the parent of a killed thread have it. Until then it is a zombie that only its tracer can see."""
+        try:
+            self._wait(thread, process)
+        except ProcessLookupError:
+            for pid in {thread, process}:
+                if not self._is_child(pid):
+                    try:  # noqa: SIM105 - see above
+                        os.waitpid(pid, os.WNOHANG | _ALL_CHILDREN)
+                    except ChildProcessError:
+                        pass
+
+
+def _push(caller: Caller, top: int, path: bytes, argv: Sequence[bytes | int]) -> tuple[int, int]:
+    """Write `path` and `argv` into the caller's memory below `top`. Returns the address of each."""
+    strings = b"".join(string + b"\0" for string in (path, *argv) if isinstance(string, bytes))
+    table_bytes = (len(argv) + 1) * WORD_BYTES
+    start = (top - table_bytes - len(strings)) & -WORD_BYTES
+    addresses, at = [], start + table_bytes + len(path) + 1
+    for argument in argv:
+        if isinstance(argument, bytes):
+            addresses.append(at)
+            at += len(argument) + 1
+        else:
+            addresses.append(argument)
+    caller.write(start, b"".join(address.to_bytes(WORD_BYTES, byteorder) for address in (*addresses, 0)) + strings)
+    return start + table_bytes, start
+
+
+def _transfer(request: int, thread: int, registers: ctypes.Array[ctypes.c_uint64]) -> ctypes.Array[ctypes.c_uint64]:
+    vector = (ctypes.c_uint64 * 2)(ctypes.addressof(registers), ctypes.sizeof(registers))
+    _ptrace(request, thread, _GENERAL_REGISTERS, ctypes.addressof(vector))
+    return registers
+
+
+def _ptrace(request: int, thread: int, address: int = 0, data: int = 0) -> None:
+    syscall(_PTRACE, *map(ctypes.c_long, (request, thread, address, data)))
