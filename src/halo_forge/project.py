@@ -7,6 +7,7 @@ loads projects, and `halo_forge.verifiers.project` judges their answers.
 from __future__ import annotations
 
 import hashlib
+import re
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from fnmatch import fnmatchcase
@@ -56,6 +57,42 @@ class Dependencies:
 
 
 @dataclass(frozen=True, slots=True)
+class Instance:
+    """A record of SWE-bench: a commit, and the tests that a patch has to pass (docs/reference/swe-bench.md).
+
+    Attributes:
+        name: its ``instance_id``.
+        repository: ``owner/name`` on GitHub.
+        gold: the patch that solves it; empty if the record has none.
+        fail_to_pass: the tests that have to pass.
+        pass_to_pass: the tests that have to pass or be skipped.
+        log_parser: the name of the format of the tests' output.
+        version: the repository's version, by which SWE-bench's files find its commands.
+        script: its ``eval_script``, which applies `test_patch` and runs the tests.
+        environment: an ``environment.yml`` that replaces the one in SWE-bench's files.
+    """
+
+    name: str
+    repository: str
+    commit: str
+    gold: str = field(repr=False)
+    test_patch: str = field(repr=False)
+    fail_to_pass: tuple[str, ...]
+    pass_to_pass: tuple[str, ...] = field(repr=False)
+    log_parser: str
+    version: str = ""
+    script: str | None = field(default=None, repr=False)
+    environment: str | None = field(default=None, repr=False)
+
+    def __post_init__(self) -> None:
+        # These reach paths and git's command line, also when a server gets them in a request.
+        if not re.fullmatch(r"\w[\w.-]{0,99}/\w[\w.-]{0,99}", self.repository, re.ASCII):
+            raise ValueError("'repo' must be a repository's owner and name, such as django/django")
+        if not re.fullmatch(r"[0-9a-f]{7,40}", self.commit):
+            raise ValueError("'base_commit' must be the hash of a commit")
+
+
+@dataclass(frozen=True, slots=True)
 class Project:
     """What an answer changes, and how the result is tested (docs/reference/projects.md).
 
@@ -66,6 +103,7 @@ class Project:
         files: file contents by path, which this problem adds to `tree` or which replace its files.
         expected_tests: the names of the tests that have to pass. If empty, they are those that `reference` passes.
         reference: the file contents, by path, that the reference solution writes.
+        instance: the commit and the tests, if it is an instance of SWE-bench. All other fields are then empty.
     """
 
     tree: Tree
@@ -76,6 +114,7 @@ class Project:
     expected_tests: tuple[str, ...] = ()
     reference: Mapping[str, str] = field(default_factory=dict, hash=False)
     dependencies: Dependencies = Dependencies()
+    instance: Instance | None = None
 
     def paths(self) -> list[str]:
         """The paths of all files, before an answer changes any."""
@@ -89,10 +128,14 @@ class Project:
 
     def is_editable(self, path: str) -> bool:
         """Whether an answer may write this file."""
+        if self.instance is not None:
+            return is_inside(path)
         return is_inside(path) and any(matches(path, pattern) for pattern in self.editable)
 
     def identity(self) -> dict[str, object]:
         """The fields of the project that affect a verdict, as input for `halo_forge.types.Problem.hash`."""
+        if self.instance is not None:
+            return {name: value for name, value in asdict(self.instance).items() if name != "gold" and value}
         expected = self.expected_tests or dict(self.reference)
         parts = {"editable": self.editable, "build": self.build, "test": self.test, "expected": expected}
         needs = {name: value for name, value in asdict(self.dependencies).items() if value}

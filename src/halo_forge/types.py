@@ -19,7 +19,7 @@ from functools import cached_property
 from typing import Any
 
 from halo_forge.languages import Language as Language  # re-exported, because other modules import it from here
-from halo_forge.project import Project
+from halo_forge.project import Instance, Project
 
 UNCATEGORIZED = "uncategorized"  # shown as the category of problems that have none
 
@@ -389,6 +389,11 @@ class Problem:
         copy = object.__new__(type(self))  # `replace` would load tests that are on disk, and lose the hash
         vars(copy).update(vars(self), hash=self.hash, history=history, wants_errors=True)
         return copy
+
+    @property
+    def instance(self) -> Instance | None:
+        """The record of SWE-bench that this problem is, if it is one."""
+        return None if self.project is None else self.project.instance
 
     @property
     def shares_process(self) -> bool:

@@ -12,20 +12,27 @@ import os
 import shutil
 import tempfile
 import time
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from platformdirs import user_cache_path
 
+SIZE_FILE = ".size"  # in a directory that is too large to measure often: its size in bytes
+_POLL_S = 0.1
 _INCOMPLETE = "making-"  # prefix of a directory that is not complete yet
 _ABANDONED_AFTER_S = 24 * 3600.0
+
+
+def cache_root() -> Path:
+    """The directory of halo-forge's whole cache, whether it exists or not."""
+    return user_cache_path("halo-forge")
 
 
 def cache_path(kind: str, key: object, name: str = "") -> Path:
     """The path of the cached directory for `key`, whether it exists or not."""
     digest = hashlib.sha256(repr(key).encode()).hexdigest()[:32]
-    return user_cache_path("halo-forge") / kind / (f"{name}-{digest}" if name else digest)
+    return cache_root() / kind / (f"{name}-{digest}" if name else digest)
 
 
 def cached_directory(
@@ -78,14 +85,26 @@ def evict(newest: Path, *, max_bytes: float = math.inf, max_count: float = math.
     for directory in newest.parent.glob("*"):
         with suppress(OSError):  # other processes may remove directories at the same time
             if not directory.name.startswith(_INCOMPLETE):
-                size = sum(file.stat().st_size for file in directory.rglob("*"))
-                stored.append((directory.stat().st_mtime, size, directory))
+                stored.append((directory.stat().st_mtime, directory_bytes(directory), directory))
     total, count = sum(size for _, size, _ in stored), len(stored)
     for last_used, size, directory in sorted(stored):
         if (total <= max_bytes and count <= max_count) or time.time() - last_used < min_idle_s:
             break
         if directory != newest and remove_directory(directory):
             total, count = total - size, count - 1
+
+
+def directory_bytes(directory: Path) -> int:
+    """The size of the files in a directory. A file with several hard links counts with an equal share for each."""
+    with suppress(OSError, ValueError):
+        return int((directory / SIZE_FILE).read_text())
+    total = 0
+    for parent, _, names in os.walk(directory):
+        for name in names:
+            with suppress(OSError):
+                found = os.lstat(os.path.join(parent, name))
+                total += found.st_size // max(1, found.st_nlink)
+    return total
 
 
 def _remove_abandoned(parent: Path) -> None:
@@ -135,6 +154,22 @@ def lock_directory(directory: Path, *, exclusive: bool = False) -> int | None:
         pass
     os.close(descriptor)
     return None
+
+
+@contextmanager
+def exclusively(path: Path, on_wait: Callable[[], None]) -> Iterator[None]:
+    """Hold the lock file `path`, which is created. `on_wait` is called again and again while another holder has it."""
+    import fcntl  # Windows lacks it, and imports this module to read results
+
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with path.open("a") as lock:
+        while True:
+            with suppress(BlockingIOError):
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                break
+            on_wait()
+            time.sleep(_POLL_S)
+        yield
 
 
 def file_sha256(path: Path) -> str:

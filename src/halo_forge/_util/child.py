@@ -11,13 +11,16 @@ import os
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Self
 
 # A scheduler sends SIGTERM to every process of a job. The watchdog has to outlive it.
 _WATCHDOG = """trap '' HUP INT TERM; read -r _; [ "$1" = 0 ] || sleep "$1"; kill -KILL 0"""
+
+_TICK_S = 0.2
 
 _pipes: set[int] = set()  # the writing ends of the pipes of all running watchdogs
 
@@ -90,6 +93,22 @@ class Child:
         with suppress(ChildProcessError):  # a process that has opened a sandbox adopts the group's orphans
             while True:
                 os.waitpid(-self._watchdog.pid, 0)
+
+
+def run_child(
+    command: Sequence[str], tick: Callable[[], None], *, stdin: bytes = b"", env: Mapping[str, str] | None = None
+) -> subprocess.CompletedProcess[bytes]:
+    """Run a `Child` to its end, and capture its output. `tick` is called several times a second, and may raise."""
+    with tempfile.TemporaryFile() as given:
+        given.write(stdin)
+        given.seek(0)
+        child = Child(command, stdin=given, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=env)
+    with child.process, child:
+        while True:
+            with suppress(subprocess.TimeoutExpired):
+                stdout, stderr = child.process.communicate(timeout=_TICK_S)
+                return subprocess.CompletedProcess(command, child.process.returncode, stdout, stderr)
+            tick()
 
 
 def _start_watchdog(grace_s: int) -> tuple[subprocess.Popen[bytes], int]:

@@ -15,7 +15,7 @@ import os
 import re
 import zlib
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any, Protocol
 
 from pydantic_core import from_json
@@ -162,11 +162,14 @@ def reject_nan(item: Item, source: Source) -> None:
         raise source.bad(BAD_NUMBER, item if item.unit == "line" else None)  # in a list, it may be any item
 
 
-def read_items(stream: ByteStream, source: Source, skip: Callable[[bytes], bool] | None = None) -> Iterator[Item]:
+def read_items(
+    stream: ByteStream, source: Source, skip: Callable[[bytes], bool] | None = None, *, allows_spread: bool = False
+) -> Iterator[Item]:
     """Yield each JSON value of `stream`, of any type: one per line that is not blank, or the items of one list.
 
     Args:
         skip: whether to leave a line of JSONL out. It is not called for the first line, which shows the format.
+        allows_spread: whether the file may be one object that is spread over several lines.
     """
     lines = _lines(stream, source)
     head = list(_up_to_content(lines))
@@ -184,6 +187,13 @@ def read_items(stream: ByteStream, source: Source, skip: Callable[[bytes], bool]
     if _LIST.match(first):
         yield from _list_items(first, stream, source)
         return
+    if allows_spread and first.strip() == b"{":
+        text = first.decode() + read_text(stream, source)
+        with suppress(source.error):
+            value, odd = _parse(text, source, None)
+            yield Record(1, value, odd_numbers=odd)
+            return
+        lines = _lines(io.BytesIO(), source)  # the first line then gets the usual message
     if not _OBJECT.match(first):
         head += itertools.islice(lines, spreadsheets.MAX_TITLE_ROWS)
         if _CSV_EXTENSION.search(source.name) or spreadsheets.has_header([raw for _, raw in head], source):

@@ -119,7 +119,9 @@ class Auditor:
 
     def _untouched(self, problem: Problem, project: Project, found: ProblemAudit) -> None:
         """Judge the project's unchanged files. Without a reference solution, only this can reveal a broken project."""
-        verdict = judge(self._verifier, problem, Sample(problem.id, 0, trivial.untouched(project)))
+        # The verifier runs an instance's empty patch by itself, and gives no verdict if it passes.
+        answer = trivial.untouched(project) if project.instance is None else ""
+        verdict = judge(self._verifier, problem, Sample(problem.id, 0, answer))
         if verdict.passed:
             found.findings[AuditFinding.EMPTY_PASSES] = "the project passes as it is"
         elif verdict.outcome is Outcome.JUDGE_ERROR:

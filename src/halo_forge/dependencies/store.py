@@ -12,19 +12,17 @@ import re
 import shlex
 import shutil
 import subprocess
-import time
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from functools import cached_property
 from pathlib import Path
 
-from halo_forge._util.cache import cache_path, cached_directory, remove_directory
+from halo_forge._util.cache import cache_path, cached_directory, exclusively, remove_directory
 from halo_forge.errors import UserError, quote
 
 _KIND = "dependencies"
 _LOCKS = "dependency-locks"
-_POLL_S = 0.1
 _STATE = "state.json"
 _TIMEOUT_S = 1800
 
@@ -84,10 +82,14 @@ class Dependency:
         """
         if not fresh and (state := self.state()) is not None and state.version is not None:
             return state
-        with _locked(cache_path(_LOCKS, self.key), on_wait):  # several judges on one machine may get here at once
-            if fresh or (state := self.state()) is None or state.version is None:
-                remove_directory(self.directory)
-                cached_directory(_KIND, self.key, self._fill, _unwritable)
+        lock = cache_path(_LOCKS, self.key)  # several judges on one machine may get here at once
+        try:
+            with exclusively(lock, on_wait):
+                if fresh or (state := self.state()) is None or state.version is None:
+                    remove_directory(self.directory)
+                    cached_directory(_KIND, self.key, self._fill, _unwritable)
+        except OSError as error:
+            raise _unwritable(lock.parent, error) from error
         return self.state() or State(self.name, None, f"{self.directory} is damaged; delete it")
 
     def _fill(self, directory: Path) -> None:
@@ -166,25 +168,6 @@ def run_client(argv: Sequence[str], directory: Path, env: Mapping[str, str], err
         lines = done.stderr.decode(errors="replace").splitlines()
         error_lines = [line.strip() for line in lines if re.match(error_pattern, line)] or lines[-1:]
         raise DependencyError(f"{argv[0]} failed: {'; '.join(error_lines[:3])[:300]}")
-
-
-@contextmanager
-def _locked(path: Path, on_wait: Callable[[], None]) -> Iterator[None]:
-    import fcntl  # Windows lacks it, and imports this module to read results
-
-    try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        lock = path.open("a")
-    except OSError as error:
-        raise _unwritable(path.parent, error) from error
-    with lock:
-        while True:
-            with suppress(BlockingIOError):
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                break
-            on_wait()
-            time.sleep(_POLL_S)
-        yield
 
 
 def _read_state(directory: Path) -> State | None:

@@ -27,8 +27,9 @@ from typing import Any
 
 from halo_forge import __version__
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
+from halo_forge.dependencies.swe_bench.recipes import OFFICIAL_REPOSITORY, RECORDS_COMMIT
 from halo_forge.errors import ProblemFileError, UserError, quote
-from halo_forge.problems import composed, exercism, hub, humaneval, jsonl, kattis, rows
+from halo_forge.problems import composed, exercism, hub, humaneval, jsonl, kattis, rows, swe_bench
 from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
@@ -123,6 +124,10 @@ def load(name_or_path: str, selection: Selection = ALL) -> ProblemSet:
         return composed.load(number).selected(selection)
     if name == polyglot.NAME:
         return polyglot.load(name_or_path, selection)
+    if name_or_path in swe_bench.SETS:
+        source = Source(name_or_path, ProblemFileError, _columns())
+        found = _build(name, OFFICIAL_REPOSITORY, swe_bench.records(name, source), source, selection, swe_bench.FORMAT)
+        return replace(found, revision=RECORDS_COMMIT)
     if (of_plugin := _plugin_set(name_or_path)) is not None:
         return of_plugin.selected(selection)
     return _load_from_hub(name_or_path, selection) or _read_file(name_or_path, selection)
@@ -184,7 +189,7 @@ def _read_file(path: str, selection: Selection) -> ProblemSet:
             return exercises
     if os.path.isfile(path):
         source = replace(source, folder=Path(path).absolute().parent.resolve())
-    known = [*names(), polyglot.NAME, *(name for name in BENCHMARKS if ":" not in name)]
+    known = [*names(), polyglot.NAME, *swe_bench.SETS, *(name for name in BENCHMARKS if ":" not in name)]
     with open_file(path, source, known) as stream:
         return _build(stem(path), path, read_records(stream, source), source, selection)
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from halo_forge._util.files import Record, Source
 from halo_forge.errors import UserError, quote
-from halo_forge.problems import bigcodebench, evalplus, humaneval, jsonl, livecodebench, mbpp, multipl_e
+from halo_forge.problems import bigcodebench, evalplus, humaneval, jsonl, livecodebench, mbpp, multipl_e, swe_bench
 from halo_forge.problems.base import Format, read_problem
 from halo_forge.problems.datasets import convert
 from halo_forge.problems.datasets.encodings import seems_tests
@@ -79,6 +79,7 @@ TEST_COLUMNS = frozenset(
 # Tried in this order, after the formats of plug-ins. A file that none recognises is read as halo-forge's own format, so
 # that the error message says what is missing.
 FORMATS: dict[str, Format] = {
+    "swe-bench": swe_bench.FORMAT,
     "evalplus-mbpp": evalplus.MBPP_FORMAT,
     "evalplus": evalplus.FORMAT,
     "evalplus-hub": evalplus.HUB_FORMAT,

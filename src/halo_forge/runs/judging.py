@@ -20,6 +20,7 @@ from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.runs.counts import Counts, reporting
 from halo_forge.runs.dependencies import dependency_versions, mark_unavailable
 from halo_forge.runs.identity import with_tiers
+from halo_forge.runs.instances import prepare_instances
 from halo_forge.runs.pipeline import Pipeline
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.sandbox.registry import FairSandbox
@@ -30,7 +31,7 @@ from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.extract import program_digest
 from halo_forge.verifiers.opening import open_judge
 from halo_forge.verifiers.protocol import ProtocolVerifier
-from halo_forge.verifiers.registry import AUTO, CUSTOM, compiles_only, judges_by_program
+from halo_forge.verifiers.registry import AUTO, CUSTOM, AutoVerifier, compiles_only, judges_by_program
 from halo_forge.verifiers.repository.origins import environment_of
 
 if TYPE_CHECKING:
@@ -137,8 +138,11 @@ def open_judging(
         problems = mark_unavailable(as_judged(problems, settings.verifier, listener))
         tools |= dependency_versions(verifier, problems, listener)
         special_judge.prepare(problems.problems)
-        workers = settings.worker_count
-        judging = Judging(problems, verifier, context, sandbox, tools, workers, protocol=protocol)
+        workers, environments = settings.worker_count, {}
+        if isinstance(verifier, AutoVerifier):
+            instances, builds = verifier.projects.instances, settings.cluster is None
+            problems, environments = prepare_instances(problems, instances, listener, workers=workers, builds=builds)
+        judging = Judging(problems, verifier, context, sandbox, tools | environments, workers, protocol=protocol)
         if settings.cluster is None:
             yield judging
             return

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -91,6 +92,7 @@ class JudgeContext:
     limits: Limits
     compile_flags: tuple[str, ...] | None = None  # None: the language's own default
     python: Interpreter | None = None  # None: the one that runs halo-forge, with only the standard library
+    cancel: threading.Event | None = None  # the sandbox's, for work outside it
 
     def run(self, command: Command) -> Execution:
         """Run a command in the sandbox.

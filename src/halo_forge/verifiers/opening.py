@@ -66,7 +66,7 @@ def open_judge(config: JudgeConfig, cancel: threading.Event | None = None) -> Op
     python = None if config.python is None else find_interpreter(config.python)
     sandbox = open_sandbox(unsafe=config.unsafe, tier=named_tier(config.sandbox), cancel=cancel)
     try:
-        context = JudgeContext(sandbox, config.limits, config.compile_flags, python)
+        context = JudgeContext(sandbox, config.limits, config.compile_flags, python, cancel)
         return OpenJudge(sandbox, context, open_verifier(config.verifier, context))
     except BaseException:
         sandbox.close()

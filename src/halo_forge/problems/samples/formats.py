@@ -10,6 +10,8 @@
   ``index`` is only read with ``text``. If one sample of a problem has it, all of them must. ``n_tokens``,
   ``prompt_tokens``, ``think_tokens``, ``finish_reason`` and ``seed`` are kept if their values are valid. Invalid values
   are dropped without an error, because other tools use different values.
+- A prediction for SWE-bench has ``instance_id`` and ``model_patch``. The file may also be one object with the
+  predictions by id.
 - LiveCodeBench and MultiPL-E have a list of texts per problem; see `LIST_FORMATS`.
 - ``generations.json`` of bigcode-evaluation-harness is a JSON list with one list of whole programs per problem. It does
   not name the problems. It must therefore have one list for each problem of the set, or for each problem within the
@@ -55,13 +57,14 @@ LIST_FORMATS = {  # by the key of the texts
 }
 ID_KEYS = ("task_id", "problem_id", "id", "question_id")
 TEXT_KEYS = ("solution", "completion", "text")
+PATCH_KEY = "model_patch"
 _FORMS = {form.value: form for form in SampleForm}
 _FINISH_REASONS = {reason.value: reason for reason in FinishReason}
 _COUNT_KEYS = ("n_tokens", "prompt_tokens", "seed", "think_tokens")
 _OPTIONAL_KEYS = frozenset({"finish_reason", *_COUNT_KEYS})
 _PROBLEM_KEYS = frozenset({"test", "tests", "test_list", "expected_output", "cases", "base_input"})
 _WHOLE_NUMBER = re.compile(r"([0-9]{1,20}|[1-9][0-9]{0,2}(?:[.,\s][0-9]{3}){1,5})(?:[.,]0{1,2})?")
-COLUMNS = frozenset({*ID_KEYS, *TEXT_KEYS, *_OPTIONAL_KEYS, "form", "index"})
+COLUMNS = frozenset({*ID_KEYS, *TEXT_KEYS, *_OPTIONAL_KEYS, "form", "index", "instance_id", PATCH_KEY})
 # Reads only the id of the commonest kind of line, and refuses every line that may be numbered in another way.
 _PLAIN_LINE: msgspec.json.Decoder[Any] = msgspec.json.Decoder(
     msgspec.defstruct("PlainLine", [(ID_KEYS[0], str), *((key, None, None) for key in ("index", *LIST_FORMATS))])
@@ -103,11 +106,14 @@ def read_file(
 ) -> Iterator[Answer]:
     """Yield the answers of a file in any supported format. For `skip`, see `read_items`."""
     with open_file(path, source) as stream:
-        items = read_items(stream, source, skip)
+        items = read_items(stream, source, skip, allows_spread=problem_set.problems[0].instance is not None)
         first = next(items, None)
         if first is None:
             return
         items, expected = itertools.chain([first], items), None
+        if _has_predictions_by_id(first):
+            yield from _predictions_by_id(items, source)
+            return
         if first.unit == "item" and isinstance(first.data, list):
             yield from _generations(items, source, problem_set)
             return
@@ -120,6 +126,32 @@ def read_file(
                 message = f"{_described(key)} in a file that began with {_described(expected)}; keep them apart"
                 raise source.bad(message, record)
             yield from [_plain(record, source)] if key is None else _texts(key, record, source)
+
+
+def _has_predictions_by_id(item: Item) -> bool:
+    values = item.data.values() if isinstance(item.data, dict) else ()
+    return any(isinstance(value, dict) and PATCH_KEY in value for value in values)
+
+
+def _predictions_by_id(items: Iterable[Item], source: Source) -> Iterator[Answer]:
+    for item in items:
+        for number, (instance, prediction) in enumerate(as_record(item, source).data.items(), 1):
+            record = as_record(Item(number, prediction, "item"), source)
+            record.data = {"instance_id": instance, **record.data}
+            yield _prediction(record, source)
+
+
+def _prediction(record: Record, source: Source) -> Answer:
+    """A prediction for SWE-bench. A patch that is ``null`` or an empty cell is empty, as in the official grader."""
+    if record.data.get("instance_id") is None:
+        raise source.bad("no 'instance_id'; add the id of the instance that the patch is for", record)
+    if PATCH_KEY not in record.data and PATCH_KEY not in record.columns:
+        raise source.bad(f"no {PATCH_KEY!r}; add the patch under that key, or name a file of predictions", record)
+    patch = record.data.get(PATCH_KEY)
+    if not isinstance(patch, str | None):
+        raise source.bad(f"{PATCH_KEY!r} must be a string, not {json_type(patch)}", record)
+    fields = {"text": patch or "", "form": SampleForm.PATCH}
+    return Answer(_problem("instance_id", record, source), fields, record.data, source, record)
 
 
 def texts_key(record: Record, source: Source) -> str | None:
@@ -178,6 +210,8 @@ def _texts(key: str, record: Record, source: Source) -> Iterator[Answer]:
 def _plain(record: Record, source: Source) -> Answer:
     data = record.data
     id_key = _first(data, ID_KEYS)
+    if PATCH_KEY in data or (id_key is None and "instance_id" in data):
+        return _prediction(record, source)
     if id_key is None:
         raise source.bad("no 'task_id'; add the id of the problem that it answers", record)
     if not _PROBLEM_KEYS.isdisjoint(data) and _first(data, TEXT_KEYS[:2]) is None:

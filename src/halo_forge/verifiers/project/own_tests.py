@@ -73,15 +73,19 @@ def belongs_to_tests(project: Project, path: str, text: str) -> bool:
     before = project.text(path)
     if project.reference.get(path, before) != before or (path in project.editable and not project.reference):
         return False
-    if PurePosixPath(path).name in _MANIFESTS:
-        changed = set(text.splitlines()) ^ set((before or "").splitlines())
-        return any(map(_TEST_SETTING.search, changed))
-    if _CONFIGURATION.search(path):
+    if steers_runner(path, before or "", text):
         return True
     if _TEST_FILE.search(path) and _DEFINITION.search(text if before is None else before):
         return True
     is_run = path in re.findall(r"[\w./-]+", f"{project.build} {project.test}".replace(" ./", " "))
     return is_run and path not in project.editable and _WRITES_REPORT.search(before or "") is not None
+
+
+def steers_runner(path: str, before: str, after: str) -> bool:
+    """Whether a test runner reads this file by itself or, for a manifest, whether its test settings have changed."""
+    if PurePosixPath(path).name in _MANIFESTS:
+        return any(map(_TEST_SETTING.search, set(after.splitlines()) ^ set(before.splitlines())))
+    return _CONFIGURATION.search(path) is not None
 
 
 def _extensions(paths: Iterable[str]) -> tuple[str, ...]:

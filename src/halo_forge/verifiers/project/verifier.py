@@ -34,6 +34,7 @@ from halo_forge.verifiers.project import forgery, messages, own_tests, recaps
 from halo_forge.verifiers.project.command import TestRun, project_command
 from halo_forge.verifiers.project.edits import edited_files
 from halo_forge.verifiers.project.expected import ExpectedTest, expected_from, has_variants, results_of
+from halo_forge.verifiers.project.instance.verifier import InstanceVerifier
 from halo_forge.verifiers.project.reports import Status, lacks_test_names
 from halo_forge.verifiers.project.setup import setup_of
 from halo_forge.verifiers.python.interpreter import own_interpreter
@@ -64,11 +65,13 @@ class ProjectVerifier:
 
     Attributes:
         versions: those of the tools of each language. Whoever tries the tools enters them.
+        instances: judges the projects that are instances of SWE-bench.
     """
 
     def __init__(self, context: JudgeContext, tools: Callable[[], tuple[tuple[Path, ...], str]]) -> None:
         """`tools` returns the directories and the search path of the tools that commands may use."""
         self.versions: dict[Language, Mapping[str, str]] = {}
+        self.instances = InstanceVerifier(context, tools)
         self._context = context
         self._tools = tools
         self._python = own_interpreter() if context.python is None else context.python
@@ -79,6 +82,8 @@ class ProjectVerifier:
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         """Apply the answer's edits to the project, run its tests, and return the verdict."""
+        if problem.instance is not None:
+            return self.instances.verify(problem.instance, sample)
         project, builder = _project(problem), VerdictBuilder(sample)
         key = self._key(problem)
         reference = self._reference(problem, key) if project.reference else None

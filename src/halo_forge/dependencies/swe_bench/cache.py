@@ -1,0 +1,117 @@
+"""The part of the cache that holds clones, environments and prepared instances, with one limit for all of them.
+
+An entry is built in its final place, because an environment can't be moved. It is complete once it has its size file,
+so what a killed process left is built again.
+"""
+
+from __future__ import annotations
+
+import errno
+import math
+import os
+import shutil
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+from halo_forge._util.cache import (
+    SIZE_FILE,
+    cache_path,
+    directory_bytes,
+    evict,
+    exclusively,
+    free_bytes,
+    lock_directory,
+)
+from halo_forge.errors import UserError, quote
+
+KIND = "swe-bench"
+LIMIT_VARIABLE = "HALO_FORGE_SWE_CACHE_GB"
+_DEFAULT_LIMIT_GB = 30.0
+_IN_USE_S = 600.0  # an entry that was used this recently is not evicted
+_FULL_BELOW_BYTES = 50_000_000  # tools remove their partial files, so a full disk has some room again afterwards
+
+_held: dict[Path, int] = {}  # the entries that this process has locked against eviction
+
+
+class CacheError(UserError):
+    """The cache can't be written. It concerns every instance, so a run does not start."""
+
+
+def root() -> Path:
+    """The directory of all entries, whether it exists or not."""
+    return cache_path(KIND, None).parent.resolve()
+
+
+def entry(name: str, key: object) -> Path:
+    """The directory for `key`, whether it exists or not."""
+    return root() / f"{name}-{cache_path(KIND, key).name[:12]}"
+
+
+def is_complete(path: Path) -> bool:
+    """Whether an entry has been built."""
+    return (path / SIZE_FILE).is_file()
+
+
+def ensure(path: Path, fill: Callable[[Path], None], tick: Callable[[], None], *, fresh: bool = False) -> None:
+    """Build an entry with `fill`, unless it is complete. If several processes get here at once, one builds it.
+
+    Args:
+        tick: called again and again while another process builds the entry. It may raise.
+
+    Raises:
+        CacheError: the cache can't be written.
+    """
+    if fresh or not is_complete(path):
+        try:
+            with exclusively(cache_path("dependency-locks", path.name), tick):
+                if fresh or not is_complete(path):
+                    _build(path, fill)
+        except OSError as error:
+            raise unwritable(error) from error
+        evict(path, max_bytes=limit_bytes(), min_idle_s=_IN_USE_S)
+    with suppress(OSError):  # the cache may belong to a different user
+        os.utime(path)
+
+
+def _build(path: Path, fill: Callable[[Path], None]) -> None:
+    with suppress(FileNotFoundError):
+        (path / SIZE_FILE).unlink()  # first, in case this process is killed while it removes the rest
+    shutil.rmtree(path, ignore_errors=True)
+    path.mkdir(parents=True, exist_ok=True)
+    lock = lock_directory(path)
+    try:
+        fill(path)
+        size = directory_bytes(path)
+        (path / SIZE_FILE).write_text(str(size))
+    except BaseException as error:
+        is_full = isinstance(error, Exception) and free_bytes(path) < _FULL_BELOW_BYTES
+        shutil.rmtree(path, ignore_errors=True)
+        if is_full or (isinstance(error, UserError) and os.strerror(errno.ENOSPC) in str(error)):
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC)) from error
+        raise
+    finally:
+        if lock is not None:
+            os.close(lock)
+
+
+def hold(path: Path) -> None:
+    """Keep an entry from being evicted or cleared for as long as this process runs."""
+    if path not in _held and (lock := lock_directory(path)) is not None:
+        _held[path] = lock
+
+
+def limit_bytes() -> float:
+    """The size above which the least recently used entries are removed."""
+    typed = os.environ.get(LIMIT_VARIABLE) or str(_DEFAULT_LIMIT_GB)
+    with suppress(ValueError):
+        if 0 <= float(typed) < math.inf:
+            return float(typed) * 1e9
+    raise CacheError(f"{LIMIT_VARIABLE} is {quote(typed)}; give a number of gigabytes, such as 30")
+
+
+def unwritable(error: OSError) -> CacheError:
+    """The message for an error while the cache was written."""
+    if error.errno in (errno.ENOSPC, errno.EDQUOT):
+        return CacheError(f"the disk of {root()} is full; make room (halo-forge cache), or set XDG_CACHE_HOME")
+    return CacheError(f"{root()}: {error.strerror or error}; set XDG_CACHE_HOME to a directory that you can write")

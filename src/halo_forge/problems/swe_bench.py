@@ -1,0 +1,129 @@
+"""SWE-bench: issues of real repositories, each to be fixed by a patch (docs/reference/swe-bench.md).
+
+Jimenez et al., "SWE-bench: Can Language Models Resolve Real-World GitHub Issues?", 2024, arXiv:2310.06770. A record
+becomes a project whose tree is a commit. Nothing is cloned or built for it here.
+"""
+
+from __future__ import annotations
+
+import io
+import json
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Annotated, NamedTuple
+
+from pydantic import BeforeValidator, Field
+
+from halo_forge._util.files import Record, Source, read_records
+from halo_forge.dependencies.store import DependencyError
+from halo_forge.dependencies.swe_bench.recipes import RECORDS_COMMIT, official_clone, read_pins
+from halo_forge.errors import quote
+from halo_forge.problems.base import Format
+from halo_forge.problems.fields import Characters, Code, Label, StrictRecord, checked
+from halo_forge.project import Instance, Project, Tree
+from halo_forge.types import Language, Problem, SampleForm
+
+
+class NamedSet(NamedTuple):
+    """A data set in SWE-bench's repository."""
+
+    path: str
+    count: int
+
+
+SETS = {
+    "swe-bench-verified": NamedSet("data/SWE-bench_Verified/test.parquet", 500),
+    "swe-bench-lite": NamedSet("data/SWE-bench_Lite/test.parquet", 300),
+}
+_IGNORED = frozenset({"created_at", "environment_setup_commit", "hints_text", "image", "image_assets"})
+_EVAL_TYPE = "pass_and_fail"
+
+
+def _from_json(value: object) -> object:
+    """The data sets store their lists as JSON text."""
+    if isinstance(value, str):
+        with suppress(ValueError, RecursionError):
+            return json.loads(value)
+    return [] if value is None else value
+
+
+_Tests = Annotated[list[Characters], BeforeValidator(_from_json)]
+_Version = Annotated[str | None, BeforeValidator(lambda value: str(value) if isinstance(value, int | float) else value)]
+
+
+class InstanceRecord(StrictRecord):
+    """One instance. Records from before swebench 5 have no ``eval_script``, ``log_parser`` or ``eval_type``."""
+
+    instance_id: Label
+    repo: Label
+    base_commit: Label
+    problem_statement: Code
+    patch: Characters | None = None
+    test_patch: Characters | None = None
+    FAIL_TO_PASS: _Tests = Field(min_length=1)
+    PASS_TO_PASS: _Tests = Field(default_factory=list)
+    version: _Version = None
+    difficulty: Label | None = None
+    eval_script: Characters | None = None
+    log_parser: Label | None = None
+    eval_type: Label | None = None
+    environment: Characters | None = None
+
+
+def to_problem(record: Record, source: Source) -> Problem:
+    """The problem that a record describes."""
+    fields = checked(InstanceRecord, record, source)
+    if fields.eval_type not in (None, _EVAL_TYPE):
+        raise source.bad(f"'eval_type' is {quote(str(fields.eval_type))}; only '{_EVAL_TYPE}' can be judged", record)
+    try:
+        instance = Instance(
+            name=fields.instance_id,
+            repository=fields.repo,
+            commit=fields.base_commit,
+            gold=fields.patch or "",
+            test_patch=fields.test_patch or "",
+            fail_to_pass=tuple(fields.FAIL_TO_PASS),
+            pass_to_pass=tuple(fields.PASS_TO_PASS),
+            log_parser=fields.log_parser or "",
+            version=fields.version or "",
+            script=_with_unix_lines(fields.eval_script) if fields.eval_script else None,
+            environment=fields.environment or None,
+        )
+        if instance.environment is not None:
+            read_pins(instance.environment, instance.repository)
+    except ValueError as error:
+        raise source.bad(str(error), record) from None
+    except DependencyError as error:
+        raise source.bad(f"'environment': {error}", record) from None
+    return Problem(
+        id=instance.name,
+        prompt=fields.problem_statement,
+        language=Language.PYTHON,
+        category=instance.repository,
+        difficulty=fields.difficulty,
+        solution=instance.gold or None,
+        solution_form=SampleForm.PATCH,
+        project=Project(Tree(), editable=(), test="", instance=instance),
+    )
+
+
+def _with_unix_lines(script: str) -> str:
+    """A script that was saved on Windows, with LF. A CR in only some lines belongs to the test patch."""
+    return script.replace("\r\n", "\n") if script.count("\r\n") == script.count("\n") else script
+
+
+def records(name: str, source: Source) -> Iterator[Record]:
+    """The records of one of `SETS`. SWE-bench's repository is cloned at the first use."""
+    try:
+        content = official_clone(RECORDS_COMMIT).read(RECORDS_COMMIT, SETS[name].path)
+    except DependencyError as error:
+        raise source.bad(str(error)) from error
+    return read_records(io.BufferedReader(io.BytesIO(content)), source)
+
+
+FORMAT = Format(
+    frozenset(InstanceRecord.model_fields) | _IGNORED,
+    lambda row: "instance_id" in row and not row.keys().isdisjoint({"base_commit", "FAIL_TO_PASS"}),
+    to_problem,
+    odd_numbers=True,
+)

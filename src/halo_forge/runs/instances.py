@@ -1,0 +1,115 @@
+"""Clones the repositories and builds the environments of a run's SWE-bench instances before the run starts.
+
+What fails for some instances becomes their `Problem.fault`, so that no model is asked about them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from dataclasses import replace
+
+from halo_forge._util.cache import free_bytes
+from halo_forge.dependencies.store import DependencyError
+from halo_forge.dependencies.swe_bench import cache
+from halo_forge.dependencies.swe_bench.clones import needs_cloning
+from halo_forge.dependencies.swe_bench.environments import Environment
+from halo_forge.errors import pluralise
+from halo_forge.events import Counted, Done, Listener, Note, waiting
+from halo_forge.problems.base import ProblemSet
+from halo_forge.project import Instance
+from halo_forge.verifiers.project.instance.verifier import InstanceVerifier
+
+_INSTANCE_BYTES = 12e6  # the stored archives of an instance, on average over Verified
+_MAX_BUILDS = 4  # at the same time
+
+
+def prepare_instances(
+    problems: ProblemSet, verifier: InstanceVerifier, listener: Listener, *, workers: int, builds: bool = True
+) -> tuple[ProblemSet, dict[str, str]]:
+    """Get ready to judge the instances among `problems`.
+
+    Args:
+        builds: whether this machine judges. The machines of a cluster clone and build for themselves.
+
+    Returns:
+        The problems with their faults, and the versions of their environments for the run's ``tools`` setting.
+
+    Raises:
+        UserError: the disk is too small, or no instance can be judged.
+    """
+    instances = [problem.instance for problem in problems.problems if problem.instance and problem.fault is None]
+    if not instances:
+        return problems, {}
+    cache.limit_bytes()  # a wrong value is refused before the work
+    faults: dict[str, str] = {}
+    needs: dict[Environment, list[Instance]] = {}
+    for instance in instances:
+        try:
+            pins = verifier.recipe(instance).pins
+            if builds:
+                _clone(instance, verifier, listener)
+        except DependencyError as error:
+            faults[instance.name] = str(error)
+            continue
+        if pins is not None:
+            needs.setdefault(Environment(pins), []).append(instance)
+    if builds:
+        for environment, why in _build(list(needs), len(instances), verifier, listener, workers).items():
+            faults |= {instance.name: why for instance in needs[environment]}
+    if len(faults) == len(problems.problems):
+        raise DependencyError(next(iter(faults.values())))
+    marked = (replace(one, fault=faults[one.id]) if one.id in faults else one for one in problems.problems)
+    versions = {environment.name: environment.version for environment in needs}
+    return replace(problems, problems=tuple(marked)), versions
+
+
+def _clone(instance: Instance, verifier: InstanceVerifier, listener: Listener) -> None:
+    if needs_cloning(instance.repository) and not verifier.has_failed(instance.repository):
+        with waiting(listener, f"cloning {instance.repository}"):
+            verifier.clone(instance)
+    else:
+        verifier.clone(instance)
+
+
+def estimate(environments: Iterable[Environment]) -> tuple[float, float]:
+    """The bytes and the seconds that building these environments takes, roughly."""
+    estimates = [environment.estimate() for environment in environments]
+    return sum(size for size, _ in estimates), sum(seconds for _, seconds in estimates)
+
+
+def _build(
+    environments: Sequence[Environment], instances: int, verifier: InstanceVerifier, listener: Listener, workers: int
+) -> dict[Environment, str]:
+    """Build the environments that are missing. Returns why some of them failed."""
+    missing = [environment for environment in environments if not environment.is_built]
+    failed: dict[Environment, str] = {}
+    if not missing:
+        return failed
+    at_once = min(workers, _MAX_BUILDS, len(missing))
+    size, seconds = estimate(missing)
+    size += instances * _INSTANCE_BYTES
+    what = f"{pluralise(len(missing), 'environment')} for {pluralise(instances, 'instance')}"
+    if size > (free := free_bytes(cache.root())):
+        raise cache.CacheError(
+            f"{what} need about {size / 1e9:.1f} GB, and {cache.root()} has room for {free / 1e9:.1f} GB; "
+            "make room (halo-forge cache), set XDG_CACHE_HOME, or choose fewer with --limit"
+        )
+    minutes = max(1, round(seconds / at_once / 60))
+    listener(Note(f"building {what}, once: about {size / 1e9:.1f} GB and {minutes} min, in {cache.root()}"))
+    try:
+        with ThreadPoolExecutor(at_once) as threads:
+            builds = {threads.submit(verifier.build, environment): environment for environment in missing}
+            listener(Counted("environments", 0, len(missing)))
+            try:
+                for done, build in enumerate(as_completed(builds), 1):
+                    try:
+                        build.result()
+                    except DependencyError as error:
+                        failed[builds[build]] = str(error)
+                    listener(Counted("environments", done, len(missing)))
+            finally:
+                threads.shutdown(wait=False, cancel_futures=True)
+    finally:
+        listener(Done())
+    return failed

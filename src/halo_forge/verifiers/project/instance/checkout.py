@@ -1,0 +1,196 @@
+"""Installs an instance's commit once in the sandbox, stores it, and makes fresh trees of it for tests and agents.
+
+Three archives are stored: the git directory with that one commit, what installing added to the tree and to the layer
+(`halo_forge.dependencies.swe_bench.environments`), and bytecode. A fresh tree is checked out of the first.
+"""
+
+from __future__ import annotations
+
+import io
+import re
+import tarfile
+from collections.abc import Mapping, Set
+from dataclasses import dataclass, replace
+from pathlib import Path, PurePosixPath
+
+from halo_forge.dependencies.store import DependencyError
+from halo_forge.dependencies.swe_bench.clones import Clone, Tick
+from halo_forge.dependencies.swe_bench.environments import LAYER_VARIABLE, Environment
+from halo_forge.dependencies.swe_bench.recipes import Recipe
+from halo_forge.errors import JudgeError, last_line
+from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
+from halo_forge.sandbox.environment import PATH
+from halo_forge.types import Execution
+from halo_forge.verifiers.base import JudgeContext, failure
+from halo_forge.verifiers.project.instance import script
+from halo_forge.verifiers.python.interpreter import Interpreter
+
+GIT, INSTALLED, BYTECODE = "git.tar", "installed.tar.gz", "bytecode.tar.gz"
+OFFICIAL_TIMEOUT_S = 1800.0
+LIMITS = ResourceLimits(
+    cpu_s=OFFICIAL_TIMEOUT_S,
+    memory_mb=8192,
+    output_bytes=64 * 1024**2,
+    file_mb=2048,
+    tmp_mb=4096,
+    processes=512,
+    address_space=False,
+)
+_MAX_WHEELS = 40  # that one installation may ask for
+_LACKING = re.compile(r"No matching distribution found for ([A-Za-z0-9][^;\n@]*?)(?: \(from .*|;.*)?$", re.M)
+_ENV = {
+    "USER": "sandbox",  # there is no /etc/passwd
+    "PIP_NO_INDEX": "1",
+    "PIP_DISABLE_PIP_VERSION_CHECK": "1",
+    "PIP_NO_CACHE_DIR": "off",
+    "GIT_CONFIG_NOSYSTEM": "1",
+    **dict.fromkeys(("GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME"), "SWE-bench"),
+    **dict.fromkeys(("GIT_AUTHOR_EMAIL", "GIT_COMMITTER_EMAIL"), "setup@swebench.invalid"),
+    **dict.fromkeys(("OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS", "MKL_NUM_THREADS", "NUMEXPR_NUM_THREADS"), "1"),
+}
+
+# Each of these scripts starts in the tree. The files that it is given are in $TMPDIR.
+ENTER = f"""
+mkdir "$TMPDIR/testbed" && cd "$TMPDIR/testbed" || exit
+export TESTBED="$PWD" {LAYER_VARIABLE}="$TMPDIR/env" PATH="$TMPDIR/env/bin:$PATH"
+[ -z "$IMPORT_FROM_TREE" ] || export PYTHONPATH="$PWD:$PWD/src"
+"""
+# All files of the commit get one old date. So the stored bytecode fits them, and builds see only an answer's as new.
+UNPACK = f"""
+tar -xof "$TMPDIR/{GIT}" && git read-tree -u --reset HEAD || exit
+find . -path ./.git -prune -o -type f -exec touch -d @1600000000 {{}} + || exit
+tar -xozf "$TMPDIR/{INSTALLED}" -C "$TMPDIR" && tar -xof "$TMPDIR/env/tree.tar" || exit
+[ ! -f "$TMPDIR/{BYTECODE}" ] || tar -xozf "$TMPDIR/{BYTECODE}" || exit
+(cd "$TMPDIR" && xargs -0r sed -i "s|@TESTBED@|$OLDPWD|g; s|@LAYER@|$TMPDIR/env|g" <env/moved) || exit
+rm -f "$TMPDIR/env/tree.tar" "$TMPDIR/env/moved"
+"""
+_INSTALL = f"""
+result=$1 commit=$2 tag=$3 pre_install=$4 install=$5 python=$6 minor=$7
+{ENTER}
+git init --quiet --template= && git symbolic-ref HEAD refs/heads/main && cp "$TMPDIR"/pack-* .git/objects/pack || exit
+echo "$commit" >.git/shallow && git -c core.logAllRefUpdates=false reset --quiet --hard "$commit" || exit
+[ -z "$tag" ] || git tag "$tag"
+mkdir -p ../env/bin || exit
+if [ -n "$python" ]; then
+    mkdir -p "../env/lib/python$minor/site-packages"
+    printf 'home = %s\\ninclude-system-site-packages = true\\n' "${{python%/*}}" >../env/pyvenv.cfg
+    for name in python python3 "python$minor"; do ln -s "$python" "../env/bin/$name"; done
+fi
+bash -c "$pre_install" </dev/null
+git commit --quiet --all --allow-empty --message SWE-bench || exit
+bash -c "$install" </dev/null 2>&1 || exit
+git diff --quiet || git commit --quiet --all --amend --no-edit || exit
+git ls-files -z --others | grep -zv '__pycache__/' | tar --null -T - -cf ../tree.tar || [ -f ../tree.tar ] || exit
+rm -f .git/index && tar -cf ../{GIT} .git && cd .. || exit
+grep -rIlFZ "$TMPDIR/" env >moved
+xargs -0r sed -i "s|$TESTBED|@TESTBED@|g; s|$TMPDIR/env|@LAYER@|g" <moved
+mv moved tree.tar env && tar -cf - env | gzip -1 >{INSTALLED} && tar -cf - {GIT} {INSTALLED} >>"$result"
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Tools:
+    """What the commands of an instance see besides its tree.
+
+    Attributes:
+        environment: ``None`` if the Python is the user's.
+    """
+
+    context: JudgeContext
+    read_only: tuple[Path, ...]
+    env: Mapping[str, str]
+    environment: Environment | None = None
+
+    @classmethod
+    def built(cls, context: JudgeContext, environment: Environment) -> Tools:
+        """The tools of an environment that halo-forge has built."""
+        env = {"PATH": f"{environment.python.parent}:{PATH}", "PIP_FIND_LINKS": environment.wheels.as_uri()}
+        return cls(context, (environment.directory, environment.site_packages), _ENV | env, environment)
+
+    @classmethod
+    def given(cls, context: JudgeContext, python: Interpreter, tools: tuple[tuple[Path, ...], str]) -> Tools:
+        """The tools of ``--python``. Nothing can be installed there, so the tree is put first on the module path."""
+        read_only = tuple(dict.fromkeys([*python.read_only, *tools[0]]))
+        env = {"PATH": f"{python.executable.parent}:{tools[1]}", "IMPORT_FROM_TREE": "1"}
+        return cls(context, read_only, _ENV | env)
+
+    def run(
+        self, shell: str, *arguments: str, files: Mapping[str, bytes], limits: ResourceLimits = LIMITS
+    ) -> Execution:
+        """Run a bash script. Its first argument is the path of the result."""
+        argv = ("/bin/bash", "-c", shell, "bash", RESULT_PATH, *arguments)
+        return self.context.run(Command(argv, limits, files, wants_result=True, read_only=self.read_only, env=self.env))
+
+
+def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: Path, tick: Tick) -> None:
+    """Install a commit, and store `GIT` and `INSTALLED` in `directory`.
+
+    There is no network in the sandbox. So each package that pip asks for is downloaded outside, and pip tries again.
+
+    Raises:
+        DependencyError: installing fails.
+    """
+    commit = clone.git("rev-parse", f"{commit}^{{commit}}").decode().strip()
+    pack, environment = clone.pack(commit, directory), tools.environment
+    pre_install = "\n".join(map(script.adapted_command, recipe.pre_install))
+    arguments = [commit, clone.last_tag(commit) or "", pre_install, script.adapted_command(recipe.install or ":")]
+    arguments += [] if environment is None else [str(environment.python), environment.minor_version]
+    fetched: set[str] = set()
+    while (ended := failure(execution := tools.run(_INSTALL, *arguments, files=pack), LIMITS)) is not None:
+        if execution.killed_by is not None:
+            raise DependencyError(f"installing the commit {ended[1]}")
+        lacking = set(_LACKING.findall(execution.stdout.decode(errors="replace"))) - fetched
+        if environment is None or not lacking or len(fetched) >= _MAX_WHEELS:
+            raise DependencyError(f"the commit can't be installed: {_cause(execution)}")
+        for requirement in lacking:
+            environment.fetch_wheel(requirement, tick)
+        fetched |= lacking
+    stored = read_archive(execution.result)
+    for name in (GIT, INSTALLED):
+        (directory / name).write_bytes(stored[name][1])
+
+
+def _cause(execution: Execution) -> str:
+    """The line of a failed installation that most likely names the cause. pip's own last lines never do."""
+    output = (execution.stdout + execution.stderr).decode(errors="replace")
+    causes = re.findall(
+        r"^\s*(\w+Error\b.*|.*\berror: (?!subprocess-exited|metadata-generation|legacy-).*)", output, re.M
+    )
+    return (causes[0] if causes else last_line(execution.stderr or execution.stdout))[:300]
+
+
+def stored_files(directory: Path, *names: str) -> dict[str, bytes]:
+    """These archives of a stored instance, as far as it has them."""
+    return {name: (directory / name).read_bytes() for name in names if name != BYTECODE or (directory / name).exists()}
+
+
+def store_bytecode(archive: bytes, changed: Set[str], directory: Path) -> None:
+    """Store the bytecode that a run of the tests left, except that of the files `changed`, which would show the fix.
+
+    Compiling the imported modules again is half the time of most instances.
+    """
+    hidden = {(PurePosixPath(path).parent, PurePosixPath(path).stem) for path in changed}
+    with tarfile.open(directory / BYTECODE, "w:gz", compresslevel=1) as stored:
+        for name, (member, content) in read_archive(archive).items():
+            path = PurePosixPath(name)
+            is_rewritten = "pytest" in path.name.partition(".")[2].lower()  # has the path of the tree in it
+            if not is_rewritten and (path.parent.parent, path.name.partition(".")[0]) not in hidden:
+                stored.addfile(member, io.BytesIO(content))
+
+
+def read_archive(archive: bytes) -> dict[str, tuple[tarfile.TarInfo, bytes]]:
+    """The files and links of a tar archive from the sandbox, by name. Nothing is written to disk."""
+    try:
+        with tarfile.open(fileobj=io.BytesIO(archive), mode="r:") as members:
+            return {
+                member.name: (member, archive[member.offset_data : member.offset_data + member.size])
+                for member in members
+                if member.isreg() or member.issym()
+            }
+    except tarfile.TarError as error:
+        raise JudgeError(f"an archive from the sandbox can't be read: {error}") from error
+
+
+def with_cpu(cpu_s: float, memory_mb: int) -> ResourceLimits:
+    """`LIMITS` with this CPU time, and at least this memory."""
+    return replace(LIMITS, cpu_s=cpu_s, memory_mb=max(LIMITS.memory_mb, memory_mb))

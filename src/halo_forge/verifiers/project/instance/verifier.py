@@ -1,0 +1,298 @@
+"""Judges a patch for an instance of SWE-bench, after checking that the instance can be trusted on this machine.
+
+An instance is trusted if its gold patch is resolved here, and the empty patch is not. Both run once, when the instance
+is installed, and the cache keeps the outcome.
+"""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path, PurePosixPath
+
+from halo_forge import __version__
+from halo_forge.dependencies.store import DependencyError
+from halo_forge.dependencies.swe_bench import cache
+from halo_forge.dependencies.swe_bench.clones import Clone, open_clone
+from halo_forge.dependencies.swe_bench.environments import Environment
+from halo_forge.dependencies.swe_bench.recipes import Recipe, recipe_of
+from halo_forge.errors import Cancelled, JudgeError, UserError, last_line, pluralise, quote
+from halo_forge.project import Instance
+from halo_forge.sandbox.base import ResourceLimits
+from halo_forge.sandbox.environment import speedups_enabled
+from halo_forge.types import Execution, Outcome, Sample, Verdict
+from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
+from halo_forge.verifiers.project import messages
+from halo_forge.verifiers.project.changes import BadEdit
+from halo_forge.verifiers.project.instance import checkout, logs, patches, script
+from halo_forge.verifiers.project.instance.checkout import BYTECODE, GIT, INSTALLED, Tools
+from halo_forge.verifiers.project.instance.patches import Changes
+from halo_forge.verifiers.project.reports import Status, TestResult
+
+_FORMAT = 1  # increase it when the stored archives or the check change
+_CHECK = "check.json"
+_TIME_FACTOR, _SPARE_S = 10, 55.0  # an answer's CPU time: this multiple of gold's, plus these seconds and --time-limit
+_SHOWN_OUTPUT = 1500  # characters from the end of the log
+_INERT = (".py", ".pyi", ".txt", ".rst", ".md", ".html")  # an editable installation sees changes to these by itself
+_TEST = f"""
+export PROGRESS=$1
+keeps_bytecode=$2
+{checkout.ENTER}
+{checkout.UNPACK}
+{patches.CHANGE}
+echo unpacked >>"$PROGRESS"
+bash "$TMPDIR/eval.sh" 9>&1 >&2 </dev/null
+[ -z "$keeps_bytecode" ] || find . -path '*/__pycache__/*.pyc' -print0 | tar --null -T - -cf - >>"$PROGRESS"
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Prepared:
+    """An instance with everything that runs it.
+
+    Attributes:
+        directory: where its archives are stored.
+    """
+
+    instance: Instance
+    recipe: Recipe
+    tools: Tools
+    directory: Path
+
+    @property
+    def script(self) -> str:
+        return script.script_of(self.instance, self.recipe)
+
+    def git(self) -> dict[str, bytes]:
+        """The archive of the commit."""
+        return checkout.stored_files(self.directory, GIT)
+
+    def archives(self) -> dict[str, bytes]:
+        """The files that `checkout.UNPACK` needs."""
+        return checkout.stored_files(self.directory, GIT, INSTALLED, *([BYTECODE] if speedups_enabled() else []))
+
+
+@dataclass(frozen=True, slots=True)
+class _Run:
+    """One run of an instance's script.
+
+    Attributes:
+        status: the exit status of the test command; ``None`` if it did not end.
+        bytecode: a tar archive, if it was asked for.
+    """
+
+    execution: Execution
+    limits: ResourceLimits
+    log: str
+    statuses: dict[str, Status]
+    failed: list[TestResult]
+    status: int | None
+    bytecode: bytes
+
+
+class InstanceVerifier:
+    """Judges instances. Safe to use from several threads at once."""
+
+    def __init__(self, context: JudgeContext, tools: Callable[[], tuple[tuple[Path, ...], str]]) -> None:
+        self._context = context
+        self._installed_tools = tools
+        self._locks = defaultdict[object, threading.Lock](threading.Lock)
+        self._failed: dict[object, str] = {}  # so that a slow failure is not repeated for each sample
+
+    def verify(self, instance: Instance, sample: Sample) -> Verdict:
+        """Apply the sample's patch to a fresh tree, run the tests, and return the verdict."""
+        prepared, gold_s = self.checked(instance)
+        builder = VerdictBuilder(sample)
+        if not (patch := patches.patch_in(sample)).strip():
+            return builder.build(
+                Outcome.NO_CODE, compiled=False, detail="the patch is empty", errors="there is no patch"
+            )
+        try:
+            applied = patches.apply(patch, prepared.git(), prepared.tools)
+        except BadEdit as error:
+            return builder.build(Outcome.BAD_EDIT, compiled=False, detail=str(error), errors=str(error))
+        ignored = patches.belonging_to_tests(instance, prepared.script, applied)
+        changes = {path: file for path, file in applied.changes.items() if path not in ignored}
+        usual = self._context.limits
+        cpu_s = min(checkout.OFFICIAL_TIMEOUT_S, round(_TIME_FACTOR * gold_s) + _SPARE_S) + usual.cpu_s
+        verdict = _verdict(instance, _test(prepared, changes, checkout.with_cpu(cpu_s, usual.memory_mb)), builder)
+        if not ignored:
+            return verdict
+        note = shorten(f"changes to the tests and their configuration were left out: {', '.join(ignored)}")
+        return replace(verdict, detail=f"{verdict.detail}\n{note}".strip())
+
+    def tick(self) -> None:
+        """Raise `Cancelled` if the judge was cancelled. Slow work outside the sandbox calls it."""
+        if self._context.cancel is not None and self._context.cancel.is_set():
+            raise Cancelled("stopped")
+
+    def recipe(self, instance: Instance) -> Recipe:
+        """How an instance is installed and tested.
+
+        Raises:
+            DependencyError: that is not known.
+        """
+        if logs.reader_of(instance) is None:
+            known = ", ".join(f"parse_log_{name}" for name in ("pytest", "django", "sympy"))
+            raise DependencyError(f"there is no reader for the log format {quote(instance.log_parser)}; try {known}")
+        return recipe_of(instance, has_environment=self._context.python is not None)
+
+    def clone(self, instance: Instance) -> Clone:
+        """The clone of an instance's repository, with its commit.
+
+        Raises:
+            DependencyError: one of the two can't be had.
+        """
+        with self._once(instance.repository):
+            clone = open_clone(instance.repository, self.tick)
+        clone.require(instance.commit)
+        return clone
+
+    def has_failed(self, repository: str) -> bool:
+        """Whether cloning a repository has failed."""
+        return repository in self._failed
+
+    def build(self, environment: Environment, *, fresh: bool = False) -> None:
+        """Build an environment, unless it is built or has failed before."""
+        with self._once(environment):
+            environment.build(self.tick, fresh=fresh)
+
+    def checked(self, instance: Instance, *, fresh: bool = False) -> tuple[Prepared, float]:
+        """An instance that is installed and can be trusted, and the CPU time of its tests with the gold patch.
+
+        Raises:
+            JudgeError: it can't be installed, its gold patch fails, or the empty patch passes.
+        """
+        try:
+            with self._once(instance):
+                prepared = self._prepared(instance)
+                cache.ensure(prepared.directory, partial(self._install_and_check, prepared), self.tick, fresh=fresh)
+        except UserError as error:
+            raise JudgeError(str(error)) from error
+        check = json.loads((prepared.directory / _CHECK).read_bytes())
+        if check["fault"] is not None:
+            raise JudgeError(check["fault"])
+        return prepared, check["cpu_s"]
+
+    @contextmanager
+    def _once(self, key: object) -> Iterator[None]:
+        """Let one thread at a time work on `key`, and repeat its first `DependencyError` for all later ones."""
+        with self._locks[key]:
+            if key in self._failed:
+                raise DependencyError(self._failed[key])
+            try:
+                yield
+            except DependencyError as error:
+                self._failed[key] = str(error)
+                raise
+
+    def _prepared(self, instance: Instance) -> Prepared:
+        recipe, python = self.recipe(instance), self._context.python
+        if recipe.pins is None:
+            assert python is not None
+            tools = Tools.given(self._context, python, self._installed_tools())
+            packages: object = (python.executable, python.version, python.packages)
+        else:
+            self.build(environment := Environment(recipe.pins))
+            tools, packages = Tools.built(self._context, environment), environment.left_out()
+        content = (instance, instance.gold, instance.test_patch, instance.pass_to_pass, instance.script, recipe)
+        machine = (__version__, _FORMAT, self._context.sandbox.tier, self._context.limits.memory_mb, packages)
+        return Prepared(instance, recipe, tools, cache.entry("instance", (content, machine)))
+
+    def _install_and_check(self, prepared: Prepared, directory: Path) -> None:
+        instance = prepared.instance
+        checkout.install(self.clone(instance), instance.commit, prepared.recipe, prepared.tools, directory, self.tick)
+        fault, cpu_s = self._check(prepared)
+        if fault is not None:
+            environment = prepared.tools.environment
+            if environment is not None and (left_out := environment.left_out()):
+                fault += f"\nthese packages could not be installed: {', '.join(left_out)}"
+            for archive in (GIT, INSTALLED, BYTECODE):
+                (directory / archive).unlink(missing_ok=True)
+        (directory / _CHECK).write_text(json.dumps({"fault": fault, "cpu_s": cpu_s}))
+
+    def _check(self, prepared: Prepared) -> tuple[str | None, float]:
+        """Why an instance can't be trusted, if so, and the CPU time of its tests."""
+        instance, builder = prepared.instance, VerdictBuilder(Sample("", 0, ""))
+        limits = checkout.with_cpu(checkout.OFFICIAL_TIMEOUT_S, self._context.limits.memory_mb)
+        gold_s = None
+        if instance.gold.strip():
+            try:
+                changes = patches.apply(instance.gold, prepared.git(), prepared.tools).changes
+            except BadEdit as error:
+                return f"the gold patch fails here: {error}", 0.0
+            gold = _test(prepared, changes, limits, keeps_bytecode=True)
+            if not (verdict := _verdict(instance, gold, builder)).passed:
+                return f"the gold patch fails here: {_in_one_line(gold, verdict)}\n{verdict.detail}", 0.0
+            if gold.bytecode:
+                of_tests = script.patched_paths([instance.test_patch, prepared.script])
+                checkout.store_bytecode(gold.bytecode, {*changes, *of_tests}, prepared.directory)
+            gold_s = gold.execution.cpu_s
+            limits = replace(limits, cpu_s=min(limits.cpu_s, _TIME_FACTOR * gold_s + _SPARE_S))  # the bug may be a loop
+        empty = _test(prepared, {}, limits)
+        if _verdict(instance, empty, builder).passed:
+            return "the empty patch passes here, so the tests do not show whether the issue is fixed", 0.0
+        broken = [test for test in empty.failed if test.name not in instance.fail_to_pass]
+        if gold_s is None and (broken or not empty.statuses):
+            why = f"{quote(broken[0].name)}: {broken[0].status}" if broken else messages.NO_TEST_REPORTED
+            return f"the record has no gold patch, and its tests do not work here without one ({why})", 0.0
+        return None, empty.execution.cpu_s if gold_s is None else gold_s
+
+
+def _test(prepared: Prepared, changes: Changes, limits: ResourceLimits, *, keeps_bytecode: bool = False) -> _Run:
+    install = prepared.recipe.install or ""
+    is_installed = " -e " in install and all(_is_inert(path) for path in changes) and speedups_enabled()
+    adapted = script.adapted(prepared.script, without=install if is_installed else None)
+    files = {**prepared.archives(), **patches.change_files(changes), "eval.sh": adapted.encode(errors="replace")}
+    execution = prepared.tools.run(_TEST, "1" * keeps_bytecode, files=files, limits=limits)
+    stage, _, rest = execution.result.partition(b"\n")
+    if stage != b"unpacked":
+        why = last_line(execution.stderr) or f"it reached the limit of {execution.killed_by}"
+        raise JudgeError(f"the tree could not be made: {why}")
+    ending, _, bytecode = rest.partition(b"\n")
+    digits = ending.removeprefix(b"ended ")
+    status = int(digits) if digits.isdigit() and len(digits) <= 3 else None
+    log = script.with_official_paths(execution.stdout.decode(errors="replace"))
+    statuses = logs.read_log(prepared.instance, log)
+    failed = logs.not_passed(prepared.instance, statuses)
+    return _Run(execution, limits, log, statuses, failed, status, bytecode if keeps_bytecode else b"")
+
+
+def _is_inert(path: str) -> bool:
+    """Whether a change to this file needs no new installation."""
+    name = PurePosixPath(path).name
+    return name.endswith(_INERT) and not name.startswith("setup")
+
+
+def _verdict(instance: Instance, run: _Run, builder: VerdictBuilder) -> Verdict:
+    total, execution = len(instance.fail_to_pass) + len(instance.pass_to_pass), run.execution
+    build = partial(builder.build, compiled=True, cpu_s=execution.cpu_s, total=total)
+    output = (run.log.strip() or execution.stderr.decode(errors="replace").strip())[-_SHOWN_OUTPUT:]
+    if execution.killed_by is not None and (ended := failure(execution, run.limits)) is not None:
+        return build(ended[0], detail=f"the tests {ended[1]}\n{output}", errors=f"the tests {ended[1]}", passed=0)
+    if all(test.status is Status.MISSING for test in run.failed) and len(run.failed) == total:
+        detail = f"{messages.NO_TEST_REPORTED}\n{output}"
+        if messages.says_not_compiled(output):
+            return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=detail, errors=messages.NO_TEST_REPORTED)
+        return build(Outcome.RUNTIME_ERROR, detail=detail, errors=messages.NO_TEST_REPORTED, passed=0)
+    if run.failed:
+        detail = f"{messages.failure_details(run.failed, total)}\n\n{output}"
+        errors = messages.failed_tests(run.failed, total, builder.answer)
+        return build(Outcome.WRONG_ANSWER, detail=detail, errors=errors, passed=total - len(run.failed))
+    # As in the official grader: a log without any failure does not describe a test command that failed.
+    if run.status is None or (run.status != 0 and Status.FAILED not in run.statuses.values()):
+        how = "did not end" if run.status is None else f"ended with exit status {run.status}"
+        detail = f"the test command {how}, although its output reports no failure"
+        return build(Outcome.RUNTIME_ERROR, detail=f"{detail}\n{output}", errors=detail, passed=0)
+    return build(Outcome.ACCEPTED, passed=total)
+
+
+def _in_one_line(run: _Run, verdict: Verdict) -> str:
+    if verdict.outcome is not Outcome.WRONG_ANSWER:
+        return verdict.detail.partition("\n")[0]
+    return f"{pluralise(len(run.failed), 'test does', 'tests do')} not pass, such as {quote(run.failed[0].name)}"
