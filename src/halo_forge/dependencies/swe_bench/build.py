@@ -14,7 +14,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 
 import rattler
@@ -26,8 +26,6 @@ from halo_forge.dependencies.swe_bench.environments import LAYER_VARIABLE, LEFT_
 from halo_forge.dependencies.swe_bench.recipes import Pin, Pins, package_name
 from halo_forge.errors import last_line
 
-# SWE-bench's last environments were frozen in March 2025. With a cut-off, the same pins give the same libraries.
-_FROZEN = datetime(2025, 4, 1, tzinfo=UTC)
 _PASSING_FAULT = re.compile(
     rb"Retrying \(|ConnectionError|ReadTimeout|HTTP error 5|Could not fetch URL|No space left"
 )
@@ -76,7 +74,7 @@ async def _install_from_conda(environment: Environment, directory: Path) -> list
     packages.mkdir(exist_ok=True)
     os.utime(packages)
     lock_directory(packages)  # until this process ends
-    solver = _Solver(packages, _FROZEN if pins.is_trusted else None)
+    solver = _Solver(packages, environment.cut_off)
     for version in (pins.python, environment.minor_version):
         if await solver.add(f"python {version}.*", "pip"):
             break

@@ -11,6 +11,7 @@ import os
 import sys
 import tempfile
 from dataclasses import asdict, dataclass
+from datetime import UTC, datetime
 from pathlib import Path
 
 from halo_forge._util.child import python_module, run_child
@@ -24,6 +25,7 @@ LAYER_VARIABLE = "SWE_LAYER"
 NAME_PREFIX = "environment "
 LEFT_OUT_FILE = "left-out.json"
 _FORMAT = 1  # increase it when `build` makes something else of the same pins
+_FROZEN = datetime(2025, 4, 1, tzinfo=UTC)  # SWE-bench's last images were built in March 2025
 # For the estimate before a build. Measured: Verified's environments of django, sphinx, sympy and xarray.
 _BASE_BYTES, _BYTES_PER_PACKAGE = 100e6, 4e6
 _BASE_S, _S_PER_PACKAGE = 10.0, 0.4
@@ -73,6 +75,11 @@ class Environment:
         return f"python {self.pins.python}, {self.packages} pins, build {_FORMAT}"
 
     @property
+    def cut_off(self) -> datetime | None:
+        """Packages that are not pinned must be older than this, so that a new release changes no verdict."""
+        return _FROZEN if self.pins.is_trusted else None
+
+    @property
     def is_built(self) -> bool:
         return cache.is_complete(self.directory)
 
@@ -107,8 +114,11 @@ class Environment:
             constraints.write_text("".join(f"{name}=={version}\n" for name, version in pins.items()))
             download = [sys.executable, "-P", "-m", "pip", "--disable-pip-version-check", "download", "--no-deps"]
             download += ["--only-binary=:all:", f"--python-version={self.pins.python}", f"--dest={directory}"]
-            done = run_child([*download, f"--constraint={constraints}", "--", requirement], tick)
+            dated = [] if self.cut_off is None else [f"--uploaded-prior-to={self.cut_off.isoformat()}"]
+            done = run_child([*download, *dated, f"--constraint={constraints}", "--", requirement], tick)
             if done.returncode != 0:
+                done = run_child([*download, *dated, "--", requirement], tick)
+            if b"does not provide upload-time" in done.stderr:  # as many mirrors don't
                 done = run_child([*download, "--", requirement], tick)
             if done.returncode != 0:
                 raise DependencyError(f"{requirement} can't be downloaded ({last_line(done.stderr)})")
