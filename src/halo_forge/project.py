@@ -66,6 +66,9 @@ class Project:
         files: file contents by path, which this problem adds to `tree` or which replace its files.
         expected_tests: the names of the tests that have to pass. If empty, they are those that `reference` passes.
         reference: the file contents, by path, that the reference solution writes.
+        task: the problem's prompt without the files and the answer format, for an agent.
+        shown: the paths or patterns of the files that an agent sees besides the editable ones, if `hidden` is not set.
+        hidden: the paths, patterns or directories that an agent does not see; it sees all other files.
     """
 
     tree: Tree
@@ -76,6 +79,9 @@ class Project:
     expected_tests: tuple[str, ...] = ()
     reference: Mapping[str, str] = field(default_factory=dict, hash=False)
     dependencies: Dependencies = Dependencies()
+    task: str | None = None
+    shown: tuple[str, ...] = ()
+    hidden: tuple[str, ...] | None = None
 
     def paths(self) -> list[str]:
         """The paths of all files, before an answer changes any."""
@@ -91,12 +97,19 @@ class Project:
         """Whether an answer may write this file."""
         return is_inside(path) and any(matches(path, pattern) for pattern in self.editable)
 
+    def is_visible(self, path: str) -> bool:
+        """Whether this file is in an agent's workspace."""
+        if self.hidden is None:
+            return self.is_editable(path) or any(matches(path, pattern) for pattern in self.shown)
+        return not any(is_below(path, pattern) for pattern in self.hidden)
+
     def identity(self) -> dict[str, object]:
         """The fields of the project that affect a verdict, as input for `halo_forge.types.Problem.hash`."""
         expected = self.expected_tests or dict(self.reference)
         parts = {"editable": self.editable, "build": self.build, "test": self.test, "expected": expected}
         needs = {name: value for name, value in asdict(self.dependencies).items() if value}
-        return {"tree": self.tree.digest, "files": dict(self.files), **parts, **needs}
+        hidden = {} if self.hidden is None else {"hidden": self.hidden}
+        return {"tree": self.tree.digest, "files": dict(self.files), **parts, **needs, **hidden}
 
 
 def is_inside(path: str) -> bool:
@@ -113,3 +126,8 @@ def matches(path: str, pattern: str) -> bool:
     if "*" not in pattern or path.count("/") != pattern.count("/"):
         return path == pattern
     return fnmatchcase(path, pattern.replace("[", "[[]").replace("?", "[?]"))
+
+
+def is_below(path: str, pattern: str) -> bool:
+    """Whether `path`, or a directory that contains it, matches `pattern`."""
+    return matches("/".join(path.split("/")[: pattern.count("/") + 1]), pattern)

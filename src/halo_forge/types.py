@@ -18,6 +18,7 @@ from enum import StrEnum
 from functools import cached_property
 from typing import Any
 
+from halo_forge.episode import Episode
 from halo_forge.languages import Language as Language  # re-exported, because other modules import it from here
 from halo_forge.project import Project
 
@@ -467,6 +468,8 @@ class Sample:
         model: the model that a server's reply names, followed by the provider if a gateway names one.
         error: why the server gave no answer (`FinishReason.ERROR`).
         feedback: for a later try, the message that the model received about its previous try.
+        cached_tokens: the prompt tokens that came from a cache; ``None`` if the engine does not say.
+        episode: an agent's transcript. `text` is then its final patch, and the token counts are sums over its steps.
     """
 
     problem_id: str
@@ -484,6 +487,8 @@ class Sample:
     anomalies: tuple[Anomaly, ...] | None = None
     error: str | None = None
     feedback: str | None = None
+    cached_tokens: int | None = None
+    episode: Episode | None = None
 
     @property
     def key(self) -> SampleKey:
@@ -572,6 +577,21 @@ class Execution:
     truncated: bool = False
     kept_waiting_s: float = 0.0
     result: bytes = b""
+
+
+@dataclass(frozen=True, slots=True)
+class CommandResult:
+    """The result of an agent's command.
+
+    Attributes:
+        output: its standard output and standard error, merged.
+        exit_code: as a shell reports it; ``None`` if a limit ended the command.
+        limit: that limit, in words without a subject, such as "used more than 256 MB".
+    """
+
+    output: bytes
+    exit_code: int | None
+    limit: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -676,10 +696,18 @@ class Caveat:
 
 @dataclass(frozen=True, slots=True)
 class Prices:
-    """US dollars per million tokens."""
+    """US dollars per million tokens. Without a price for `cached` prompt tokens, they cost as much as the others."""
 
     prompt: float
     completion: float
+    cached: float | None = None
+
+    def cost(self, prompt_tokens: int | None, n_tokens: int | None, cached_tokens: int | None = None) -> float | None:
+        """US dollars for some tokens; ``None`` if the prompt or the generated tokens were not counted."""
+        if prompt_tokens is None or n_tokens is None:
+            return None
+        discount = 0.0 if self.cached is None else (cached_tokens or 0) * (self.prompt - self.cached)
+        return (prompt_tokens * self.prompt - discount + n_tokens * self.completion) / 1_000_000
 
 
 JSONObject = dict[str, Any]

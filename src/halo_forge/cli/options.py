@@ -1,4 +1,4 @@
-"""The groups of options that commands share: problems, model, sampling, judging and output. Each is declared once.
+"""The groups of options that commands share: problems, model, sampling, agent, judging and output.
 
 A command inherits whole groups (`halo_forge.cli.commands`). Values are not checked here, but by the command's spec.
 """
@@ -148,8 +148,8 @@ class ModelOptions(Options):
         list[str] | None,
         Option(
             metavar="KEY=VALUE",
-            help="A setting of the engine; repeatable. llama.cpp takes context, gpu_layers, threads, slots, cache_type "
-            "and flash_attention, and vLLM its own arguments.",
+            help="A setting of the engine; repeatable. llama.cpp takes context, gpu_layers, threads, slots, cache_type, "
+            "flash_attention and chat_template, and vLLM its own arguments.",
         ),
     ] = None
     concurrency: Annotated[
@@ -243,6 +243,32 @@ class SamplingOptions(Options):
 
 
 @dataclass(frozen=True, kw_only=True)
+class AgentOptions(Options):
+    """Whether and how the model works in a shell."""
+
+    HEADING = "Agent"
+
+    agent: Annotated[
+        bool | None,
+        Option(
+            "--agent/--no-agent",
+            help="Let the model work on each project in a shell. Then --samples is 1, and --max-tokens 4096 a reply.",
+            show_default="only for SWE-bench",
+        ),
+    ] = None
+    agent_format: Annotated[
+        Literal["tools", "text"] | None,
+        Option(help="How the model asks for a command: by a tool call, or by a code block.", show_default="tools"),
+    ] = None
+    agent_config: Annotated[
+        str | None, path_option(metavar="FILE", help="Take prompts and limits from a YAML file of mini-swe-agent.")
+    ] = None
+    max_steps: Annotated[
+        int | None, Option(metavar="N", help="The most replies of the model in one episode.", show_default="100")
+    ] = None
+
+
+@dataclass(frozen=True, kw_only=True)
 class JudgingOptions(Options):
     """What decides verdicts, and where programs run."""
 
@@ -303,6 +329,10 @@ class OutputOptions(Options):
     metrics: Metrics = None
     price_in: Annotated[float | None, Option(metavar="USD", help="The price of a million prompt tokens.")] = None
     price_out: Annotated[float | None, Option(metavar="USD", help="The price of a million generated tokens.")] = None
+    price_cached: Annotated[
+        float | None,
+        Option(metavar="USD", help="The price of a million prompt tokens from a cache.", show_default="--price-in"),
+    ] = None
     hardware_metrics: HardwareMetrics = True
     results_jsonl: Annotated[
         bool, Option("--results-jsonl", help="Also write NAME_results.jsonl: each sample with 'result' and 'passed'.")

@@ -20,9 +20,10 @@ from dataclasses import asdict, dataclass, field, replace
 from itertools import islice
 from typing import Any, Literal, Protocol, TypeVar, get_args, runtime_checkable
 
-from halo_forge.models.messages import SEED_SPACE, Prompt, Reply, Request
+from halo_forge.episode import AgentFormat
+from halo_forge.models.messages import NOTHING_YET, SEED_SPACE, Prompt, Reply, Request
 from halo_forge.protocols.base import HarnessProtocol
-from halo_forge.types import JSONObject, Problem, PromptStyle, Sample, SampleForm
+from halo_forge.types import JSONObject, Prices, Problem, PromptStyle, Sample, SampleForm
 
 GGUF_ENGINES = ("llamacpp", "llama-server")  # two builds of llama.cpp: our own, and the user's
 ReasoningEffort = Literal["none", "minimal", "low", "medium", "high", "xhigh", "max"]
@@ -61,6 +62,23 @@ class FewShot:
 
 
 @dataclass(frozen=True, slots=True)
+class AgentSettings:
+    """How an agent works, as a part of the run's identity.
+
+    Attributes:
+        max_steps: the most replies of the model in one episode; ``None`` for no limit.
+        prompts: identifies the prompts and the rules of the loop: ``halo-forge 1``, or a configuration's hash.
+        max_cost: the US dollars, at `prices`, after which an episode ends.
+    """
+
+    format: AgentFormat
+    max_steps: int | None
+    prompts: str
+    max_cost: float | None = None
+    prices: Prices | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class SamplingSettings:
     """How to sample. The settings are part of a run's identity: different settings make a different run.
 
@@ -91,6 +109,7 @@ class SamplingSettings:
     # names of the settings that are not sent to the server, so that it applies its own, unknown defaults
     left_to_server: tuple[str, ...] | None = None
     tries: int | None = None  # the number of tries if above 1, which needs a chat model; it affects no text
+    agent: AgentSettings | None = None  # set if the model works as an agent; engines then reuse cached prompts
 
     def __post_init__(self) -> None:
         for name, neutral in OFF.items():  # so that two ways to say "off" are the same run
@@ -157,6 +176,25 @@ class ModelInfo:
     size_bytes: int | None = None  # of the files with the weights
 
 
+@dataclass(frozen=True, slots=True)
+class AgentSupport:
+    """What an engine tells an agent, in its optional attribute ``agent_support``.
+
+    Attributes:
+        lanes: how many episodes should run side by side.
+        context: the most tokens of a conversation; ``None`` if a server does not say.
+        tool_advice: what to do if tool calls do not work; ``None`` if the engine never returns any.
+        polls: whether the engine takes `halo_forge.models.messages.NOTHING_YET` among its requests.
+        tells_context_later: whether `context` is known only after the first reply.
+    """
+
+    lanes: int = 4
+    context: int | None = None
+    tool_advice: str | None = None
+    polls: bool = False
+    tells_context_later: bool = False
+
+
 class Engine(Protocol):
     """Runs a model: it answers prompts, and knows nothing of problems."""
 
@@ -209,6 +247,11 @@ def omitted_settings(sampler: Engine | Sampler) -> tuple[str, ...]:
     return getattr(sampler, "omitted_settings", ())
 
 
+def agent_support(engine: Engine) -> AgentSupport:
+    """What an engine can do for an agent."""
+    return getattr(engine, "agent_support", AgentSupport())
+
+
 def sample_seed(run_seed: int, problem: Problem, index: int) -> int:
     """The seed of one sample. It depends only on the run's seed, the problem, the index and the try.
 
@@ -231,6 +274,8 @@ _AnyRequest = TypeVar("_AnyRequest", Request, GenerationRequest)
 def split_requests(requests: Iterable[_AnyRequest], size: Callable[[], int]) -> Iterator[_AnyRequest]:
     """Split requests into requests of at most `size` samples. `size` is called for each new request."""
     for request in requests:
+        if request is NOTHING_YET:
+            yield request
         start = 0
         while start < request.count:
             count = min(size(), request.count - start)

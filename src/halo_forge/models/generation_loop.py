@@ -20,8 +20,8 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from halo_forge.errors import EngineError
-from halo_forge.models.base import ModelInfo, SamplingSettings, split_requests
-from halo_forge.models.messages import Prompt, Reply, Request
+from halo_forge.models.base import AgentSupport, ModelInfo, SamplingSettings, split_requests
+from halo_forge.models.messages import Prompt, Reply, Request, ready_request
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.token_choice import penalized, sample_tokens
 from halo_forge.types import FinishReason
@@ -70,6 +70,8 @@ class Decoder(Protocol):
 
 class DecoderEngine:
     """An `Engine` that runs the sampling loop on a `Decoder`. The decoder is loaded for the first sample."""
+
+    agent_support = AgentSupport(lanes=8, polls=True)
 
     def __init__(
         self, info: ModelInfo, tokenizer: PromptTokenizer, settings: SamplingSettings, load: Callable[[], Decoder]
@@ -147,7 +149,7 @@ class _GenerationLoop:
     def _fill_slots(self) -> None:
         while not self._cancel.is_set() and (self._slots is None or len(self._running) < self._slots.count):
             if not self._waiting:
-                request = next(self._requests, None)
+                request = ready_request(self._requests)
                 if request is None:
                     return
                 self._waiting.append(request)

@@ -7,13 +7,15 @@ requested sample.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
+from halo_forge.episode import TOOL_ARGUMENT, TOOL_DESCRIPTION, TOOL_NAME, TOOL_PARAMETERS, AgentFormat, Episode
 from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, SamplingOverrides
 
 SEED_SPACE = 2**31  # within the range of seeds that every engine accepts
+_NO_TEXT = "(no answer)"  # servers reject an empty message
 Role = Literal["system", "user", "assistant", "tool"]
 
 
@@ -31,13 +33,22 @@ class Tool:
         return {"type": "function", "function": function}
 
 
+BASH = Tool(TOOL_NAME, TOOL_DESCRIPTION, TOOL_PARAMETERS)
+"""An agent's only tool."""
+
+
 @dataclass(frozen=True, slots=True)
 class ToolCall:
-    """A model's call of a tool. The message with the tool's result refers to it by `id`."""
+    """A model's call of a tool. The message with the tool's result refers to it by `id`, which may be empty in a reply.
+
+    Attributes:
+        echo: see `Message.echo`.
+    """
 
     id: str
     name: str
     arguments: Mapping[str, Any] = field(hash=False)
+    echo: JSONObject | None = field(default=None, hash=False)
 
     @property
     def encoded_arguments(self) -> str:
@@ -52,12 +63,14 @@ class Message:
     Attributes:
         tool_calls: the calls that an assistant's message makes.
         tool_call_id: in a message with the role ``tool``, the id of the call whose result `content` is.
+        echo: further fields that the server sent with this message, and wants back: usually the model's thinking.
     """
 
     role: Role
     content: str
     tool_calls: tuple[ToolCall, ...] = ()
     tool_call_id: str | None = None
+    echo: JSONObject | None = field(default=None, hash=False)
 
     def as_dict(self, *, encode_arguments: bool = True) -> JSONObject:
         """The message in the form of OpenAI's chat API. Without tools, it has only ``role`` and ``content``.
@@ -66,14 +79,32 @@ class Message:
             encode_arguments: whether a call's arguments are JSON text, as OpenAI has them. Chat templates and Ollama
                 take an object instead.
         """
-        message: JSONObject = {"role": self.role, "content": self.content}
+        message: JSONObject = {"role": self.role, "content": self.content, **(self.echo or {})}
         for call in self.tool_calls:
             arguments = call.encoded_arguments if encode_arguments else dict(call.arguments)
             function = {"name": call.name, "arguments": arguments}
-            message.setdefault("tool_calls", []).append({"id": call.id, "type": "function", "function": function})
+            entry = {"id": call.id, "type": "function", "function": function, **(call.echo or {})}
+            message.setdefault("tool_calls", []).append(entry)
         if self.tool_call_id is not None:
             message["tool_call_id"] = self.tool_call_id
         return message
+
+
+def conversation(episode: Episode) -> tuple[Message, ...]:
+    """The messages of an episode, as its model gets them. A broken call is never among them as a call."""
+    messages = [Message("system", episode.system), Message("user", episode.task)]
+    for step in episode.steps:
+        answered = [call for call in step.calls if call.output is not None]
+        if step.format_error is not None:
+            said = [] if step.is_dropped else [Message("assistant", step.text if step.text.strip() else _NO_TEXT)]
+            messages += [*said, Message("user", step.format_error)]
+        elif episode.format is AgentFormat.TEXT:
+            messages += [Message("assistant", step.text), *(Message("user", str(call.output)) for call in answered)]
+        else:
+            calls = tuple(ToolCall(one.id, TOOL_NAME, {TOOL_ARGUMENT: one.command}, one.echo) for one in step.calls)
+            messages.append(Message("assistant", step.text, calls, echo=step.echo))
+            messages += [Message("tool", str(call.output), tool_call_id=call.id) for call in answered]
+    return tuple(messages)
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +121,8 @@ class Prompt:
         seed: the seed of sample 0; see `seed_of`.
         sampling: the settings that override those of the engine for this prompt.
         chat_stop, completion_stop: the stop sequences for each of the two forms.
+        lane: numbers the conversations that run side by side, from 0. Prompts of one lane go to the same slot or
+            server, which has the earlier turns in its cache.
     """
 
     id: str
@@ -100,6 +133,7 @@ class Prompt:
     sampling: SamplingOverrides = field(default_factory=SamplingOverrides)
     chat_stop: tuple[str, ...] = ()
     completion_stop: tuple[str, ...] = ()
+    lane: int | None = None
 
     @property
     def answer_start(self) -> str:
@@ -138,13 +172,28 @@ class Request:
         return range(self.first_index, self.first_index + self.count)
 
 
+NOTHING_YET = Request(Prompt("", ()), count=0)
+"""Stands in an iterable of requests while none is ready. The engine continues its work, and asks again later.
+
+An engine that has no work left may end its pass instead. Only engines with `AgentSupport.polls` get it.
+"""
+
+
+def ready_request(requests: Iterator[Request]) -> Request | None:
+    """The next request; ``None`` if there is none, or none yet."""
+    request = next(requests, None)
+    return None if request is NOTHING_YET else request
+
+
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """One answer of a model. The fields from `finish_reason` on are those of `halo_forge.types.Sample`.
+    """One answer of a model. The fields from `finish_reason` to `cached_tokens` are those of `halo_forge.types.Sample`.
 
     Attributes:
         prompt_id, index: identify the requested sample.
         style: whether the model answered `Prompt.messages` or continued `Prompt.text`.
+        broken_call: what is wrong with a tool call that the model tried to make. There are no `tool_calls` then.
+        echo: see `Message.echo`.
     """
 
     prompt_id: str
@@ -161,6 +210,10 @@ class Reply:
     model: str | None = None
     anomalies: tuple[Anomaly, ...] | None = None
     error: str | None = None
+    cached_tokens: int | None = None
+    tool_calls: tuple[ToolCall, ...] = ()
+    broken_call: str | None = None
+    echo: JSONObject | None = field(default=None, hash=False)
 
     @property
     def key(self) -> tuple[str, int]:

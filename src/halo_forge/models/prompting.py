@@ -15,6 +15,7 @@ from halo_forge.models.base import REASONING_EFFORTS, SamplingSettings
 from halo_forge.types import JSONObject, PromptStyle
 
 _TEMPLATE_TOKENS = 512  # allowance for what a chat template adds to a prompt
+AGENT_CONTEXT = 32_768  # tokens that an agent gets at least, if the model has them
 
 
 def style_of(settings: SamplingSettings, model_style: PromptStyle) -> PromptStyle:
@@ -30,6 +31,7 @@ def style_of(settings: SamplingSettings, model_style: PromptStyle) -> PromptStyl
         "--thinking": settings.thinking,
         "--reasoning-effort": settings.reasoning_effort,
         "--tries": settings.tries,
+        "--agent": settings.agent,
     }
     for option, value in of_chat.items():
         if style is PromptStyle.COMPLETION and value is not None:
@@ -78,7 +80,8 @@ def max_sequence_length(prompt: int, settings: SamplingSettings, longest_answer:
         prompt: tokens of the longest prompt, without what a chat template adds.
         longest_answer: tokens of the longest answer, if problems override `settings`; ``None`` uses `settings`.
     """
-    return prompt + _TEMPLATE_TOKENS + (settings.max_total_tokens if longest_answer is None else longest_answer)
+    needed = prompt + _TEMPLATE_TOKENS + (settings.max_total_tokens if longest_answer is None else longest_answer)
+    return needed if settings.agent is None else max(needed, AGENT_CONTEXT)
 
 
 def truncate_at_stop(text: str, stops: Iterable[str]) -> str | None:

@@ -19,11 +19,11 @@ from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable,
 from concurrent.futures import Future
 from typing import Any, Protocol, TypeVar
 
-from halo_forge.models.messages import Reply, Request
+from halo_forge.models.messages import Reply, Request, ready_request
 
 T = TypeVar("T")
 
-POLL_S = 0.1  # interval at which `cancel` is checked while no sample is finished
+POLL_S = 0.1  # interval at which `cancel` and the requests are checked while no sample is finished
 JOIN_TIMEOUT_S = 1.0  # how long to wait for threads and tasks to end
 
 
@@ -71,7 +71,7 @@ class RequestPool(ABC):
         """Start the next request if no prompt is in progress and enough slots are free. True if it was started."""
         if self._in_prefill or not self._free:
             return False
-        request = next(self._requests, None) if self._next_request is None else self._next_request
+        request = ready_request(self._requests) if self._next_request is None else self._next_request
         self._next_request = request
         if request is None or request.count > self._free:
             return False

@@ -14,10 +14,13 @@ from halo_forge.errors import UserError
 from halo_forge.raft.enums import Control, Keep
 from halo_forge.raft.training import TrainSettings
 from halo_forge.runs.fields import PathName, Settings, allowed, option, parsed_by
-from halo_forge.runs.spec import RunSettings, StyleName
+from halo_forge.runs.spec import AGENT_SETTINGS, RunSettings, StyleName
 from halo_forge.types import Feedback, PromptStyle
 
 NOT_FOR_RAFT = (
+    "agent",
+    *AGENT_SETTINGS,
+    "price_cached",
     "shard",
     "model_name",
     "concurrency",

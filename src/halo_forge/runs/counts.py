@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 
 from halo_forge.events import Done, InterimResults, Listener, Progress
 from halo_forge.metrics import mean_pass_at_k
+from halo_forge.models.messages import Reply
 from halo_forge.store import Scope
 from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 
@@ -41,6 +42,7 @@ class Counts:
         already_generated, already_judged: samples from earlier sessions; see `resumed`.
         generated_now, judged_now: samples from this session.
         tokens: tokens that this session generated.
+        steps: replies that an agent got in this session.
         is_busy: whether judging waits for other work on the machine.
         try_number: the try that is being counted, from 1.
     """
@@ -54,6 +56,7 @@ class Counts:
     generated_now: int = 0
     judged_now: int = 0
     tokens: int = 0
+    steps: int = 0
     last_sample_at: float | None = None
     is_busy: Callable[[], bool] = lambda: False
     judged_at_last_sample: int = 0  # `judged_now` when the last sample was generated
@@ -73,9 +76,16 @@ class Counts:
         """Count a sample that the model has finished."""
         with self._lock:
             self.generated_now += 1
-            self.tokens += sample.n_tokens or 0
+            self.tokens += (sample.n_tokens or 0) if sample.episode is None else 0  # `stepped` has counted them
             self.last_sample_at = time.monotonic()
             self.judged_at_last_sample = self.judged_now
+
+    def stepped(self, reply: Reply) -> None:
+        """Count a reply within an episode, so that progress shows long before the episode ends."""
+        with self._lock:
+            self.steps += 1
+            self.tokens += reply.n_tokens or 0
+            self.last_sample_at = time.monotonic()
 
     def judged(self, sample: Sample, verdict: Verdict) -> None:
         """Count a verdict that has been stored."""

@@ -21,6 +21,7 @@ from halo_forge.models.defaults import described, with_model_sampling
 from halo_forge.models.function import ITS_OWN_SETTINGS, FunctionEngine, ModelFunction
 from halo_forge.models.registry import EngineRequest, ModelSource, check_request, find_model
 from halo_forge.runs import identity
+from halo_forge.runs.agent import agent_config, agent_sampling, open_agent
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.earlier import with_earlier_model_hash
 from halo_forge.runs.early_warning import warning_of_cut_thinking
@@ -60,11 +61,15 @@ class FromModel:
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
+        spec = spec.for_problems(chosen.problems.problems)
         self._spec, self._chosen, self._listener, self._cancel = spec, chosen, listener, cancel
         self._model = spec.model if callable(spec.model) else find_model(str(spec.model), spec.engine)
         self._check_own_settings()
         self._sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.problems, listener))
         problems = chosen.problems.problems
+        self._agent = agent_config(spec, problems) if spec.is_agent else None
+        if self._agent is not None:
+            self._sampling = agent_sampling(spec, self._agent, self._sampling, listener)
         self._asked = Scope({problem.id for problem in problems if problem.fault is None}, spec.samples_each)
         self.scope = Scope({problem.id for problem in problems}, spec.samples_each)
         self.wanted = spec.samples_each * len(problems)
@@ -173,19 +178,23 @@ class FromModel:
         counts.to_generate = self.total - counts.already_generated
         if counts.to_generate or waiting:
             store.ensure_writable()
-        generate = None
-        if counts.to_generate:
-            if counts.already_generated:
-                self._listener(Note(f"resuming: {counts.already_generated} of {self.total} samples are there"))
-            problems = [problem for problem in judging.problems.problems if problem.id in self._asked.problems]
-            generate = partial(generate_missing, self._sampler, problems, self._spec.samples_each, store, self._cancel)
-            generate = partial(warning_of_cut_thinking, generate, self._sampling, self._listener)
-            generate = partial(self._generating, store, judging, generate)
-        backlog = (one for one in store.waiting() if self._asked.has(one.sample.key))
-        try:
+        with contextlib.ExitStack() as stack:
+            # also if the run ends early
+            stack.callback(lambda: identity.add_omitted_settings(store, omitted_settings(self._sampler)))
+            generate = None
+            if counts.to_generate:
+                if counts.already_generated:
+                    self._listener(Note(f"resuming: {counts.already_generated} of {self.total} samples are there"))
+                solver = self._sampler
+                if self._agent is not None:
+                    opening = open_agent(self._spec, self._agent, solver, judging, store, counts, self._cancel)
+                    solver = stack.enter_context(opening)
+                problems = [problem for problem in judging.problems.problems if problem.id in self._asked.problems]
+                generate = partial(generate_missing, solver, problems, self._spec.samples_each, store, self._cancel)
+                generate = partial(warning_of_cut_thinking, generate, self._sampling, self._listener)
+                generate = partial(self._generating, store, judging, generate)
+            backlog = (one for one in store.waiting() if self._asked.has(one.sample.key))
             yield Work(backlog, generate, None if self._spec.most_tries == 1 else lambda sample: ())
-        finally:  # also if the run ends early
-            identity.add_omitted_settings(store, omitted_settings(self._sampler))
 
     def try_again(self, store: RunStore, judging: Judging) -> str | None:
         """Run the later tries of the samples that failed. Returns the error message if generation failed."""
@@ -204,10 +213,12 @@ class FromModel:
     ) -> Iterator[Sample]:
         """Record the engine's version in the stored run, and return the samples that `generate` yields.
 
-        If the model runs on this machine's CPUs, judging gets a lower priority while it generates.
+        If the model runs on this machine's CPUs, judging gets a lower priority while it generates. An agent's commands
+        do not, because the model waits for them.
         """
         identity.add_engine_version(store, self._sampler.info.engine_version, self._listener)
-        return judging.sandbox.with_low_priority_programs(generate) if runs_on_this_cpu(self._sampler) else generate()
+        has_priority = runs_on_this_cpu(self._sampler) and self._agent is None
+        return judging.sandbox.with_low_priority_programs(generate) if has_priority else generate()
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
         """The samples that the result counts: the stored ones, plus placeholders for problems that cannot be judged."""

@@ -58,6 +58,7 @@ class Judging:
     sandbox: FairSandbox
     tools: dict[str, str]
     workers: int  # samples that are judged at the same time
+    local_verifier: Verifier  # that of this machine, even if `verifier` is a cluster
     cluster: ClusterVerifier | None = None  # the same object as `verifier`, if other machines judge
     protocol: HarnessProtocol | None = None  # another harness's rules for finding the program in an answer
 
@@ -138,7 +139,7 @@ def open_judging(
         tools |= dependency_versions(verifier, problems, listener)
         special_judge.prepare(problems.problems)
         workers = settings.worker_count
-        judging = Judging(problems, verifier, context, sandbox, tools, workers, protocol=protocol)
+        judging = Judging(problems, verifier, context, sandbox, tools, workers, verifier, protocol=protocol)
         if settings.cluster is None:
             yield judging
             return

@@ -72,7 +72,7 @@ class _Reconcile:
 
     def __call__(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
         """The identity under which the run continues: the stored one, unless problems or samples are added."""
-        kept = (files.samples, files.generated, files.result, files.trackers)
+        kept = (files.samples, files.generated, files.steps, files.result, files.trackers)
         if not any(path.exists() and path.stat().st_size for path in kept):
             return requested  # the run ended before its first sample, for example because a server refused an option
         problems = requested["problems"]

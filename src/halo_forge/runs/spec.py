@@ -43,7 +43,7 @@ from halo_forge.runs.fields import (
     several,
 )
 from halo_forge.sandbox.base import AUTO, SANDBOX_NAMES
-from halo_forge.types import Feedback, Limits, Prices, PromptStyle
+from halo_forge.types import Feedback, Limits, Prices, Problem, PromptStyle
 from halo_forge.verifiers.config import JudgeConfig
 
 DEFAULT_SAMPLES = 20
@@ -52,7 +52,9 @@ _PRICE = allowed(lambda price: 0 <= price < math.inf, "give US dollars for a mil
 _SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
 _AS_STYLE = AfterValidator(lambda name: PromptStyle(name))  # from Python 3.12, pydantic can't call an enum itself
 StyleName = Annotated[PromptStyle | Literal["auto", "chat", "completion"], _AS_STYLE]
-_NOT_PLAIN = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
+AGENT_SETTINGS = ("agent_format", "agent_config", "max_steps")
+_NOT_FOR_AGENTS = ("tries", "protocol", "few_shot", "stop")
+_NOT_PLAIN = ("protocol", "few_shot", "tries", "agent")  # `SamplingSettings` has these in another form than the spec
 
 
 class JudgingSettings(Settings):
@@ -110,6 +112,7 @@ class ScoreSettings(JudgingSettings):
     metrics: Annotated[Sequence[str], parsed_by(lambda names: tuple(one.name for one in parse_metrics(names)))] = ()
     price_in: Annotated[float | None, _PRICE] = None
     price_out: Annotated[float | None, _PRICE] = None
+    price_cached: Annotated[float | None, _PRICE] = None
     hardware_metrics: bool = True
     output: PathName | None = None
     results_jsonl: bool = False
@@ -122,6 +125,8 @@ class ScoreSettings(JudgingSettings):
         if (self.price_in is None) != (self.price_out is None):
             missing = "--price-in" if self.price_in is None else "--price-out"
             raise UserError(f"{missing} is missing; give both prices (0 is one), in US dollars for a million tokens")
+        if self.price_cached is not None and self.price_in is None:
+            raise UserError("--price-cached needs the other prices; add --price-in and --price-out")
         return self
 
     @property
@@ -137,7 +142,9 @@ class ScoreSettings(JudgingSettings):
     @property
     def prices(self) -> Prices | None:
         """The prices of tokens, if they were given."""
-        return None if self.price_in is None or self.price_out is None else Prices(self.price_in, self.price_out)
+        if self.price_in is None or self.price_out is None:
+            return None
+        return Prices(self.price_in, self.price_out, self.price_cached)
 
 
 class RunSettings(ScoreSettings):
@@ -170,6 +177,10 @@ class RunSettings(ScoreSettings):
     concurrency: Annotated[int | None, between(1, 1024)] = None
     model_name: str | None = None
     rejudge: bool = False
+    agent: bool | None = None
+    agent_format: Literal["tools", "text"] | None = None
+    agent_config: PathName | None = None
+    max_steps: Annotated[int | None, at_least(1)] = None
 
     @model_validator(mode="after")
     def _consistent(self) -> Self:
@@ -219,6 +230,22 @@ class RunSettings(ScoreSettings):
             )
         return self
 
+    @model_validator(mode="after")
+    def _fits_an_agent(self) -> Self:
+        given = self.given()
+        if self.agent is False and (name := next((name for name in AGENT_SETTINGS if name in given), None)):
+            raise UserError(f"{option(name)} is for an agent; leave it or --no-agent out")
+        if self.is_agent and (name := next((name for name in _NOT_FOR_AGENTS if name in given), None)):
+            raise UserError(f"{option(name)} is for single answers, not for an agent; leave it out, or add --no-agent")
+        if self.is_agent and self.prompt_style is PromptStyle.COMPLETION:
+            raise UserError("an agent needs a chat; leave --prompt-style completion out")
+        return self
+
+    @property
+    def is_agent(self) -> bool:
+        """Whether the model works as an agent. Each of an agent's settings implies that."""
+        return bool(self.agent) or any(getattr(self, name) is not None for name in AGENT_SETTINGS)
+
     @property
     def most_tries(self) -> int:
         """The maximum number of tries per sample."""
@@ -234,7 +261,7 @@ class RunSettings(ScoreSettings):
         """How many samples each problem gets."""
         if self.samples is not None:
             return self.samples
-        if self.greedy:
+        if self.greedy or self.is_agent:
             return 1
         return DEFAULT_SAMPLES if self.harness is None else self.harness.samples
 
@@ -308,8 +335,19 @@ class RunSpec(RunSettings):
                 "out, or add --temperature"
             )
 
+    def for_problems(self, problems: Sequence[Problem]) -> RunSpec:
+        """The spec with the defaults that depend on the problems: a model works on SWE-bench as an agent."""
+        is_scripted = str(self.model).startswith("scripted:")  # a file of answers holds no conversation
+        if self.agent is None and not is_scripted and any(map(_is_instance, problems)):
+            return RunSpec(**{**dict(self), "agent": True})
+        return self
+
     @property
     def inputs(self) -> list[str]:
         """The files that the run may read."""
-        named = (self.prompts, self.only, self.few_shot, self.model, self.samples_file)
+        named = (self.prompts, self.only, self.few_shot, self.agent_config, self.model, self.samples_file)
         return [name for name in named if isinstance(name, str)]
+
+
+def _is_instance(problem: Problem) -> bool:
+    return getattr(problem.project, "instance", None) is not None

@@ -75,4 +75,5 @@ def _as_sample(reply: Reply, problem: Problem) -> Sample:
         model=reply.model,
         anomalies=reply.anomalies,
         error=reply.error,
+        cached_tokens=reply.cached_tokens,
     )

@@ -4,6 +4,7 @@ For the result ``x.json`` a run keeps these files:
 
 - ``x.run.json``: the run's identity, which is the settings that determine its samples. Written first.
 - ``x.generated.jsonl``: generated texts, so that no token is paid for twice. Removed at the end.
+- ``x.steps.jsonl``: the steps of an agent's unfinished episodes, for the same reason. Removed at the end.
 - ``x.samples.jsonl``: one line for each judged sample.
 - ``x.hardware.jsonl``: hardware measurements, one line for each session.
 - ``x.problems.jsonl``: the run's problems, for readers of the samples. Written at the end.

@@ -23,6 +23,7 @@ _OWN_SUFFIXES = (
     ".trackers.jsonl",
     ".hardware.jsonl",
     ".problems.jsonl",
+    ".steps.jsonl",
 )
 _READ_ONLY = (errno.EACCES, errno.EPERM, errno.EROFS)
 _FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
@@ -40,6 +41,7 @@ class RunFiles:
     trackers: Path
     hardware: Path
     problems: Path
+    steps: Path
 
     @classmethod
     def of(cls, output: Path) -> RunFiles:

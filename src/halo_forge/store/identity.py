@@ -35,6 +35,7 @@ def resumed_identity(files: RunFiles, requested: JSONObject, reconcile: Reconcil
     kinds = (
         (files.samples, "samples file"),
         (files.generated, "generated text"),
+        (files.steps, "list of steps"),
         (files.result, "result"),
         (files.trackers, "list of trackers"),
     )

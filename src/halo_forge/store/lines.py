@@ -10,7 +10,7 @@ import functools
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, fields
+from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 from typing import Annotated, Any, Self, TypeVar, cast
 
@@ -18,6 +18,7 @@ import msgspec
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic_core import from_json
 
+from halo_forge.episode import Episode
 from halo_forge.errors import SampleFileError
 from halo_forge.types import Anomaly, FinishReason, JSONObject, Outcome, Sample, SampleForm, SampleKeys, Verdict
 
@@ -109,6 +110,8 @@ class GeneratedLine(BaseModel):
     anomalies: tuple[Anomaly, ...] | None = None
     error: str | None = None
     feedback: str | None = None
+    cached_tokens: int | None = None
+    episode: Episode | None = None
     times: Times
 
     @classmethod
@@ -160,7 +163,7 @@ _NAMES: dict[type, list[str]] = {kind: [field.name for field in fields(kind)] fo
 # These fields are written only if they are not None.
 _OPTIONAL_FIELDS = frozenset(
     {"think_tokens", "token_ids", "reasoning", "model", "anomalies", "error", "case", "stdout", "program", "same_as"}
-    | {"feedback", "errors"}
+    | {"feedback", "errors", "cached_tokens", "episode"}
 )
 
 
@@ -260,9 +263,15 @@ def _values(part: Sample | Verdict | Times) -> JSONObject:
 
 def _line(model: type[GeneratedLine], values: JSONObject, times: Times) -> bytes:
     written = {name: values[name] for name in model.model_fields if name != "times"} | {"times": _values(times)}
+    if values["episode"] is not None:
+        written["episode"] = asdict(values["episode"], dict_factory=_without_defaults)
     return encode_line(
         {name: value for name, value in written.items() if value is not None or name not in _OPTIONAL_FIELDS}
     )
+
+
+def _without_defaults(pairs: list[tuple[str, Any]]) -> JSONObject:
+    return {name: value for name, value in pairs if value is not None and value is not False and value != ()}
 
 
 def decode_generated(raw: bytes) -> GeneratedSample:

@@ -27,7 +27,7 @@ from halo_forge.store.lines import (
     read_samples_file,
 )
 from halo_forge.store.resume import OnVerdict, StoredProgress, rename_waiting, requeue_judged, resume
-from halo_forge.types import Feedback, JSONObject, Sample, SampleKeys, Verdict
+from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
 
 
 class RunStore:
@@ -60,6 +60,7 @@ class RunStore:
         self._waiting = progress.waiting
         self._verdicts = progress.verdicts
         self._resumed = SampleKeys(progress.waiting)
+        self._unanswered = SampleKeys()  # samples of this session that have a server's error instead of a text
         self._samples = Appender(files.samples)
         self._generated = Appender(files.generated)
         self._earlier_hardware: list[JSONObject] | None = None
@@ -119,6 +120,10 @@ class RunStore:
         """The samples that are generated but not judged, from this session or earlier ones. The store's own set."""
         return self._waiting
 
+    def has_answer(self, key: SampleKey) -> bool:
+        """Whether the model's answer for this sample is stored, so that it will not be asked again."""
+        return (key in self._waiting or key in self._judged) and key not in self._unanswered
+
     def waiting(self) -> Iterator[GeneratedSample]:
         """The samples from earlier sessions that are still not judged, read from disk one by one.
 
@@ -158,6 +163,8 @@ class RunStore:
             if sample.key in self._judged or sample.key in self._waiting:
                 raise ValueError(f"sample {sample.key} was added before")
             self._generated.append(line)
+            if sample.error is not None:
+                self._unanswered.add(sample.key)
             self._waiting.add(sample.key)
 
     def add_judged(self, sample: Sample, verdict: Verdict, times: Times) -> None:
@@ -304,7 +311,7 @@ def _claim(
         if known is None:
             # The identity stays in place until it is replaced, so that samples never lie beside another run's identity.
             # The list of trackers goes first, so that no tracker ever receives another run's samples.
-            texts = [files.tries, files.samples, files.generated]
+            texts = [files.tries, files.samples, files.generated, files.steps]
             disk.back_up(files, [files.trackers, *texts, files.hardware, files.result, files.problems])
             known = identity
         elif files.tries.exists() and not (files.samples.exists() or files.generated.exists()):

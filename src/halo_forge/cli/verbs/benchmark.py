@@ -10,7 +10,7 @@ import typer
 
 from halo_forge.cli import completion, options
 from halo_forge.cli.commands import Options
-from halo_forge.cli.options import JudgingOptions, ModelOptions, OutputOptions, ProblemOptions, SamplingOptions
+from halo_forge.cli.options import AgentOptions, JudgingOptions, ModelOptions, OutputOptions, ProblemOptions, SamplingOptions
 
 # Shows first results within a minute on two CPUs.
 FIRST_RUN = """\
@@ -44,7 +44,7 @@ Exit status: 0 every sample was judged, 2 a mistake in the command or its files,
 
 
 @dataclass(frozen=True, kw_only=True)
-class RunOptions(ProblemOptions, ModelOptions, SamplingOptions, JudgingOptions, OutputOptions):
+class RunOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions, JudgingOptions, OutputOptions):
     """The options of ``benchmark run``."""
 
     COMMON = ("model", "prompts", "samples", "limit", "max_tokens", "output", "html", "config")

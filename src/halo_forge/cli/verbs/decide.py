@@ -8,7 +8,7 @@ from typing import Annotated, ClassVar
 import typer
 
 from halo_forge.cli import completion, options
-from halo_forge.cli.options import JudgingOptions, ModelOptions, OutputOptions, ProblemOptions, SamplingOptions
+from halo_forge.cli.options import AgentOptions, JudgingOptions, ModelOptions, OutputOptions, ProblemOptions, SamplingOptions
 
 DECIDE_HELP = """\
 Sample two models only until their difference is settled.
@@ -30,7 +30,7 @@ command or its files, 3 samples are missing, 130 stopped.
 
 
 @dataclass(frozen=True, kw_only=True)
-class DecideOptions(ProblemOptions, ModelOptions, SamplingOptions, JudgingOptions, OutputOptions):
+class DecideOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions, JudgingOptions, OutputOptions):
     """The options of ``benchmark decide``. They apply to both models."""
 
     COMMON = ("model", "prompts", "margin", "require", "max_samples", "output", "html")

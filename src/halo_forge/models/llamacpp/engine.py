@@ -9,12 +9,15 @@ cached prompts); and only one prompt at a time, because prompts that share a ste
 their lengths. With weights in float32 or float16, and on a GPU, the order of llama.cpp's sums depends on how many
 samples share a step, so `ModelInfo.deterministic` is false. A GPU gets flash attention and all prompts at once.
 
+An agent's turns reuse the cached prompt of their slot, so its texts depend on more than the seed.
+
 The temperature is applied before the truncations, as in transformers and vLLM. By default llama.cpp would truncate
 first, and would apply top-k 40 and min-p 0.05.
 
 A conversation is rendered by llama.cpp and then continued as plain text, because llama.cpp's parser of chat answers
 removes some of the marks around thinking. llama.cpp ends the thinking when its budget is used up. The chat parser is
-only used with a thinking budget for ``<think>``, because it closes the tag with the same white space as the template.
+only used for tool calls, and with a thinking budget for ``<think>``, because it closes the tag with the same white
+space as the template.
 
 Limits: weights are loaded with the first sample. Token ids are not available. A call notices `cancel` only at its next
 token, so its thread may outlive `generate` while a long prompt is processed. GPUs are untested.
@@ -32,15 +35,16 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge import thinking
+from halo_forge.episode import AgentFormat
 from halo_forge.errors import Cancelled, EngineError, ModelError
 from halo_forge.models import prompting
-from halo_forge.models.base import OFF, ModelInfo, SamplingSettings, split_requests
+from halo_forge.models.base import OFF, AgentSupport, ModelInfo, SamplingSettings, split_requests
 from halo_forge.models.gguf import file_size, read_header, sha256_of
 from halo_forge.models.llamacpp import library
 from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, used_gpus
 from halo_forge.models.llamacpp.options import CACHE_BYTES, LlamaOptions
 from halo_forge.models.llamacpp.stream import Stream
-from halo_forge.models.messages import Prompt, Reply, Request
+from halo_forge.models.messages import BASH, Prompt, Reply, Request
 from halo_forge.models.request_pool import ThreadRequestPool
 from halo_forge.types import JSONObject, PromptStyle
 
@@ -50,6 +54,7 @@ _SAMPLES_PER_REQUEST = 4  # they share the processing of their prompt
 _CACHE_SHARE = 0.25  # of the machine's memory, for the keys and values of all slots
 _GPU_CACHE_SHARE = 0.5  # of the GPUs' memory that the weights leave free
 _DEFAULT_CONTEXT = 4096  # if the file does not give one
+_TOOL_ADVICE = "give it a chat template that handles tools with --engine-option chat_template=FILE"
 
 
 class LlamaCppEngine:
@@ -72,8 +77,8 @@ class LlamaCppEngine:
         self._path = path
         self.settings = settings
         header = read_header(path)
-        self._template = header.chat_template or ""
         self._options = options = LlamaOptions() if options is None else options
+        self._template = options.template or header.chat_template or ""
         longest = prompting.max_sequence_length(longest_prompt, settings, longest_answer)  # at least 1 byte per token
         self._context = _context(options.context, longest, header.context_length)
         self._build = build = library.build() if build is None else build
@@ -82,16 +87,18 @@ class LlamaCppEngine:
         cache_scale = CACHE_BYTES[options.cache_type or "f16"] / CACHE_BYTES["f16"]
         slot_bytes = int(self._context * header.cache_bytes_per_token * cache_scale)
         self._slots = options.slots or _slots(slot_bytes, file_size(path), gpus)
-        chats = header.has_chat_template
+        chats = header.has_chat_template or options.chat_template is not None
         self._style = prompting.style_of(settings, PromptStyle.CHAT if chats else PromptStyle.COMPLETION)
         backend = f"[{gpus[0].backend}]" if gpus else ""
+        may_vary = gpus or header.has_plain_floats or options.flash_attention or settings.agent is not None
+        self.agent_support = AgentSupport(self._slots, self._context, _TOOL_ADVICE, polls=True)
         self.info = ModelInfo(
             name=path.stem if name is None else name,
             source=str(path),
             engine=build.engine,
             engine_version=f"{build.program}{backend} {build.version}{options.shown}",
             sha256=sha256_of(path),
-            deterministic=build.is_pinned and not (gpus or header.has_plain_floats or options.flash_attention),
+            deterministic=build.is_pinned and not may_vary,
         )
         self._model: RunningModel | None = None
         self._mark_tokens: dict[thinking.Marks, list[str]] = {}
@@ -120,6 +127,7 @@ class LlamaCppEngine:
         with ExitStack() as on_failure:
             on_failure.callback(model.close)
             prompting.check_switches(self.settings, model.render, self.info.name)
+            self._check_template_shows_tools(model)
             self._mark_tokens = _mark_tokens(model)
             if (
                 self._build.is_pinned
@@ -129,6 +137,15 @@ class LlamaCppEngine:
                 self._parser_knows_think = _parser_sees_opening(model, self.settings.template_arguments)
             on_failure.pop_all()
         return model
+
+    def _check_template_shows_tools(self, model: RunningModel) -> None:
+        if self.settings.agent is None or self.settings.agent.format is not AgentFormat.TOOLS:
+            return
+        messages, tools = [{"role": "user", "content": "?"}], {"tools": [BASH.as_dict()]}
+        if BASH.description not in model.render(messages, self.settings.template_arguments, "a tool", tools):
+            raise ModelError(
+                f"the chat template of {self.info.name} ignores tools; {_TOOL_ADVICE}, or add --agent-format text"
+            )
 
     def _split(self, request: Request) -> Iterator[Request]:
         """Split a request into smaller ones for llama.cpp.
@@ -205,9 +222,11 @@ class LlamaCppEngine:
             **{_LLAMA_CPP_NAMES.get(name, name): value for name, value in (OFF | settings.in_use(OFF)).items()},
             "repeat_last_n": self._context,  # for both penalties; 64 by default
             "stop": [] if has_own_stops else list(prompt.stop(self._style)),
-            "timings_per_token": has_own_stops,
+            "timings_per_token": has_own_stops or bool(prompt.tools),
             "preserved_tokens": [token for tokens in self._mark_tokens.values() for token in tokens],
-            "cache_prompt": False,
+            "cache_prompt": prompt.lane is not None,
+            # By itself, llama.cpp would give a new episode the slot of one that is waiting for a command.
+            **({} if prompt.lane is None else {"id_slot": prompt.lane % self._slots}),
             "stream": True,
             "stream_options": {"include_usage": True},
         }
@@ -218,11 +237,14 @@ class LlamaCppEngine:
         if self._style is PromptStyle.COMPLETION:
             return {"prompt": prompt.text}, ""
         messages, tools = prompt.message_dicts(), prompt.tool_fields()
-        text = model.render(messages, settings.template_arguments, f"problem '{prompt.id}'", tools)
+        chat = {"messages": messages, "chat_template_kwargs": settings.template_arguments, **tools}
+        if tools:  # only the chat parser finds tool calls
+            limit = {} if settings.think_budget is None else {"thinking_budget_tokens": settings.think_budget}
+            return {**chat, **limit, "reasoning_format": "deepseek"}, ""
+        text = model.render(messages, settings.template_arguments, f"problem '{prompt.id}'")
         opened = thinking.opened_by(text)
         if settings.think_budget is None:
             return {"prompt": text}, opened
-        chat = {"messages": messages, "chat_template_kwargs": settings.template_arguments, **tools}
         if not self._build.is_pinned:  # the user's build takes a budget only in a chat, for tags that its parser knows
             return {**chat, "thinking_budget_tokens": settings.think_budget}, opened
 

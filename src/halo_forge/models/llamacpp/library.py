@@ -84,6 +84,8 @@ def _apply(options: LlamaOptions, params: Any) -> None:
         params.n_gpu_layers = options.gpu_layers
     if options.threads is not None:
         params.cpuparams.n_threads = params.cpuparams_batch.n_threads = options.threads
+    if options.template is not None:
+        params.chat_template = options.template
     if options.cache_type is not None:
         cache_type = getattr(xllamacpp.ggml_type, f"GGML_TYPE_{options.cache_type.upper()}")
         params.cache_type_k = params.cache_type_v = cache_type

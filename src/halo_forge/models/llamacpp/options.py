@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import hashlib
+import os
 from collections.abc import Mapping
 from dataclasses import dataclass, fields
+from pathlib import Path
 from typing import Any
 
 from halo_forge.errors import ModelError, did_you_mean, quote
@@ -32,6 +35,7 @@ _LLAMA_CPP_NAMES = {
     "parallel": "slots",
     "n_parallel": "slots",
     "flash_attn": "flash_attention",
+    "chat_template_file": "chat_template",
 }
 
 
@@ -46,6 +50,7 @@ class LlamaOptions:
         slots: how many samples are generated at the same time.
         cache_type: the type of the keys and values in the KV cache; one of `CACHE_BYTES`.
         flash_attention: whether flash attention is used.
+        chat_template: a Jinja file that replaces the model's own chat template.
     """
 
     context: int | None = None
@@ -54,6 +59,7 @@ class LlamaOptions:
     slots: int | None = None
     cache_type: str | None = None
     flash_attention: bool | None = None
+    chat_template: Path | None = None
 
     @classmethod
     def parse(cls, given: Mapping[str, str]) -> LlamaOptions:
@@ -69,7 +75,7 @@ class LlamaOptions:
                 )
             if name in values:
                 raise ModelError(f"--engine-option {name} is given twice; give it once")
-            values[name] = _value(name, text.strip().lower())
+            values[name] = _template_file(text) if name == "chat_template" else _value(name, text.strip().lower())
         if CACHE_BYTES[values.get("cache_type", "f16")] < CACHE_BYTES["f16"]:
             if values.get("flash_attention") is False:
                 raise ModelError("--engine-option: a quantised cache_type needs flash_attention=on")
@@ -86,7 +92,24 @@ class LlamaOptions:
             parts.append(f", cache_type={self.cache_type}")
         if self.flash_attention is not None:
             parts.append(f", flash_attention={'on' if self.flash_attention else 'off'}")
+        if self.template is not None:
+            parts.append(f", chat_template={hashlib.sha256(self.template.encode()).hexdigest()[:8]}")
         return "".join(parts)
+
+    @property
+    def template(self) -> str | None:
+        """The text of `chat_template`."""
+        return None if self.chat_template is None else self.chat_template.read_text("utf-8")
+
+
+def _template_file(text: str) -> Path:
+    path = Path(os.path.expanduser(text))
+    try:
+        path.read_text("utf-8")
+    except (OSError, ValueError) as error:
+        why = error.strerror if isinstance(error, OSError) else "it is not text in UTF-8"
+        raise ModelError(f"--engine-option chat_template={quote(text)}: {why}; name a Jinja file") from None
+    return path
 
 
 def _value(name: str, text: str) -> int | str | bool:

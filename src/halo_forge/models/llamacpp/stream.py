@@ -10,6 +10,8 @@ from halo_forge import thinking
 from halo_forge.errors import EngineError
 from halo_forge.models import prompting
 from halo_forge.models.messages import Reply, Request
+from halo_forge.models.openai.failures import reports_broken_call
+from halo_forge.models.openai.tool_calls import UNPARSED_CALL, CallReader
 from halo_forge.types import FinishReason, PromptStyle
 
 _OVERFLOW = "exceed_context_size_error"
@@ -34,6 +36,8 @@ class Stream:
     missing: int = field(init=False)
     _pieces: list[list[str]] = field(init=False)
     _ended: tuple[int, FinishReason] = (0, FinishReason.UNKNOWN)  # the latest choice to end; its usage comes next
+    _calls: CallReader = field(default_factory=CallReader)  # a request with tools is for one sample
+    _timings: dict[str, Any] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self.missing = self.request.count
@@ -45,6 +49,9 @@ class Stream:
             return
         if "error" in chunk:
             error = chunk["error"]
+            if self.request.prompt.tools and reports_broken_call(str(error.get("message"))):
+                self._finish_unparsed()
+                return
             if error.get("type") != _OVERFLOW:
                 raise EngineError(
                     f"llama.cpp refused problem '{self.request.prompt.id}': {error.get('message', error)}"
@@ -52,7 +59,9 @@ class Stream:
             for offset in range(self.request.count):
                 self._finish(offset, FinishReason.CONTEXT, 0, error.get("n_prompt_tokens"))
             return
+        self._timings = chunk.get("timings") or self._timings
         for choice in chunk.get("choices", ()):
+            self._calls.add(choice.get("delta") or {})
             offset = choice["index"]
             pieces = self._pieces[offset]
             if text := choice["delta"].get("content") if "delta" in choice else choice.get("text"):
@@ -65,7 +74,7 @@ class Stream:
             if reason := choice.get("finish_reason"):
                 self._ended = offset, FinishReason.LENGTH if reason == "length" else FinishReason.STOP
         if usage := chunk.get("usage"):
-            self._finish(*self._ended, usage["completion_tokens"], usage["prompt_tokens"])
+            self._finish(*self._ended, usage["completion_tokens"], usage["prompt_tokens"], cached=self._timings.get("cache_n"))
 
     def _cut(self, pieces: list[str]) -> str | None:
         """The text before a stop sequence, if the last piece completed one."""
@@ -74,11 +83,30 @@ class Stream:
             return None
         return prompting.truncate_at_stop("".join(pieces), self.stops)
 
+    def _finish_unparsed(self) -> None:
+        """Deliver a reply whose tool call llama.cpp could not parse. Only the latest timings have its token counts."""
+        prompt, counts = self.request.prompt, self._timings
+        cached = counts.get("cache_n")
+        self.missing = 0
+        self.deliver(
+            Reply(
+                prompt.id,
+                self.request.first_index,
+                "".join(self._pieces[0]),
+                n_tokens=counts.get("predicted_n"),
+                prompt_tokens=counts["prompt_n"] + (cached or 0) if counts else None,
+                cached_tokens=cached,
+                broken_call=UNPARSED_CALL,
+            )
+        )
+
     def _finish(
-        self, offset: int, reason: FinishReason, n_tokens: int, prompt_tokens: int | None, cut: str | None = None
+        self, offset: int, reason: FinishReason, n_tokens: int, prompt_tokens: int | None, cut: str | None = None, cached: int | None = None
     ) -> None:
         prompt, index = self.request.prompt, self.request.first_index + offset
         pieces = self._pieces[offset]
+        calls, broken_call = self._calls.finish()
+        reasoning = self._calls.echo.get("reasoning_content")  # with tools, llama.cpp takes it out of the text
         self.missing -= 1
         self.deliver(
             Reply(
@@ -90,6 +118,11 @@ class Stream:
                 n_tokens,
                 prompt_tokens,
                 seed=prompt.seed_of(index),
-                think_tokens=prompting.think_tokens(pieces, n_tokens),
+                think_tokens=None if reasoning else prompting.think_tokens(pieces, n_tokens),
+                reasoning=reasoning,
+                tool_calls=calls,
+                broken_call=broken_call,
+                echo=self._calls.echo or None,
+                cached_tokens=None if prompt.lane is None else cached,
             )
         )

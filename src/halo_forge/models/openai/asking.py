@@ -28,6 +28,7 @@ from halo_forge.models.openai.kinds import OLLAMA, Api
 from halo_forge.models.openai.reply import Choice, ReplyReader
 from halo_forge.models.openai.request_format import RequestFormat, rejected_settings, request_body, without_rejected
 from halo_forge.models.openai.sampling_fields import ThinkingField
+from halo_forge.models.openai.tool_calls import UNPARSED_CALL
 from halo_forge.types import FinishReason, PromptStyle
 
 _log = logging.getLogger(__name__)
@@ -44,6 +45,7 @@ class Asker:
         format: the request format that the server accepts, as far as it is known.
         checks: checks the answers, and remembers what they have shown about the server.
         has_answered: whether any request has been answered.
+        needs_context: whether the server will report its context only after the next answer.
         moderated: ids of the problems whose prompts the service's moderation refused.
         refusal: the error for the last rejection whose cause may be one prompt or every request. It ends the run if no
             prompt gets an answer.
@@ -66,7 +68,7 @@ class Asker:
         self._chosen = chosen
         self.checks = AnswerChecks(form.model, settings, client.base)
         self._throttle = _Throttle(concurrency)
-        self._needs_context = form.model.kind is OLLAMA
+        self.needs_context = form.model.kind is OLLAMA
 
     async def answer(self, request: Request) -> list[Reply]:
         """Get all samples of one request from the server, with retries.
@@ -103,7 +105,7 @@ class Asker:
         url = f"{client.root if form.api.is_ollamas else client.base}{form.api.value}"
         body = request_body(request, self._settings, form, max_tokens)
         is_chat, is_ollama = form.style is PromptStyle.CHAT, form.model.kind is OLLAMA
-        reader = partial(ReplyReader, request.count, max_tokens, is_chat=is_chat, is_ollama=is_ollama)
+        reader = partial(ReplyReader, request.count, max_tokens, is_chat=is_chat, is_ollama=is_ollama, has_tools=bool(request.prompt.tools))
         return await client.request(url, body, f"problem '{request.prompt.id}'", reader)
 
     async def _within_context(self, request: Request, form: RequestFormat) -> list[Choice]:
@@ -118,6 +120,8 @@ class Asker:
         except RequestRejected as rejected:
             if rejected.code == "content_filter":  # of a hosted server
                 return [Choice("", FinishReason.FILTERED, 0)] * request.count
+            if rejected.is_about_a_call and request.prompt.tools:
+                return [Choice("", FinishReason.UNKNOWN, broken_call=UNPARSED_CALL)] * request.count
             if rejected.is_cut_in_thought:
                 return [Choice(f"{thinking.THINK.start}\n", FinishReason.LENGTH)] * request.count
             if not rejected.is_about_context or rejected.is_shared_context_full:
@@ -172,6 +176,9 @@ class Asker:
         options = [self._chosen[name] for name in settings if name in self._chosen]
         for option, fields in form.chosen(self._settings).items():
             options += [option] if any(map(rejected.names, fields)) else []
+        if prompt.tools and not self.has_answered and "tool" in rejected.message.lower():
+            advice = f"{form.model.kind.tool_advice}, or add --agent-format text"
+            raise ModelError(f"the server at {base} refuses tools: {rejected.message}; {advice}") from rejected
         if form.api is Api.OLLAMA_GENERATE and rejected.status in servers.NOT_FOUND:
             raise ModelError(
                 f"Ollama puts every prompt to /v1/completions into the chat template, and {self._client.root}"
@@ -193,9 +200,9 @@ class Asker:
         has_lengths = form.model.kind.gives_ids and choice.token_ids is not None
         if has_lengths and form.group == 1 and self.format is form and "seed" in form.names:
             self.format = replace(form, group=_SAMPLES_PER_REQUEST)
-        if self._needs_context:  # Ollama reports the context length only once the model is loaded
+        if self.needs_context:  # Ollama reports the context length only once the model is loaded
             self.checks.context = await servers.ollama_context(self._client, form.model.name)
-            self._needs_context = False
+            self.needs_context = False
 
     def _no_answer(self, request: Request, why: str) -> list[Reply]:
         nothing = Choice("", FinishReason.ERROR, 0, 0, think_tokens=0)
@@ -229,6 +236,10 @@ class Asker:
             reasoning=choice.reasoning,
             model=f"{model} at {choice.provider}" if model and choice.provider else model,
             anomalies=anomalies or None,
+            cached_tokens=choice.cached_tokens,
+            tool_calls=choice.tool_calls,
+            broken_call=choice.broken_call,
+            echo=choice.echo,
         )
 
 

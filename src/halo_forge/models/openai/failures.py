@@ -32,6 +32,11 @@ _CONTEXT_LENGTH = re.compile(r"(?:max_model_len=(?:max_total_tokens=)?|maximum c
 _POLICY = re.compile(
     r"invalid_prompt|flagged|moderation|content.policy|usage polic|data_?inspection|content exists risk"
 )
+# A model's tool call that llama.cpp, Ollama or Groq could not parse.
+_BROKEN_CALL = re.compile(
+    r"failed to parse (tool call|input at pos)|does not match the expected \S+ format|error parsing tool call"
+    r"|invalid diff: now finding less tool calls|tool_use_failed|failed to call a function"
+)
 _ONLY_RESPONSES = re.compile(r"v1/responses|responses api|not a chat model|operation (does not work|is unsupported)")
 
 
@@ -93,6 +98,11 @@ class RequestRejected(Exception):
         return self.status in (400, 403, 422, 451) and _POLICY.search(self._searched_text) is not None
 
     @property
+    def is_about_a_call(self) -> bool:
+        """Whether the server could not parse the tool call that the model wrote. That counts against the model."""
+        return self.status in (400, 500, 502) and reports_broken_call(self._searched_text)
+
+    @property
     def asks_for_responses_api(self) -> bool:
         """Whether the error suggests that the model is only available through the Responses API (``/responses``)."""
         return self.status in (400, 404) and _ONLY_RESPONSES.search(self._searched_text) is not None
@@ -135,6 +145,11 @@ def reports_loop(event: JSONObject | None) -> bool:
     return error is not None and _LOOP in str(error["error"])
 
 
+def reports_broken_call(message: str) -> bool:
+    """Whether a server's error message says that it could not parse the model's tool call."""
+    return _BROKEN_CALL.search(message.lower()) is not None
+
+
 def failure(response: httpx.Response, content: JSONObject | None, key: str | None) -> Exception:
     """Build the exception for a server's error response. Its message is one line, without the API key.
 
@@ -152,7 +167,7 @@ def failure(response: httpx.Response, content: JSONObject | None, key: str | Non
     message = without_key(f"HTTP {response.status_code}: {_message(response, content)}", key)[:_MAX_MESSAGE_CHARS]
     rejected = RequestRejected(status, message, details)
     may_be_temporary = (status in _RETRIED or status >= 500) and status != httpx.codes.NOT_IMPLEMENTED
-    if not may_be_temporary or rejected.code == _NO_QUOTA or rejected.is_about_context:
+    if not may_be_temporary or rejected.code == _NO_QUOTA or rejected.is_about_context or rejected.is_about_a_call:
         return rejected
     busy = status == httpx.codes.TOO_MANY_REQUESTS
     kind = AnswerFailed if response.is_success and not busy else TransientError

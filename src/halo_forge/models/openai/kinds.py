@@ -39,6 +39,7 @@ class ServerKind:
     continuing: Mapping[str, object] | None = None
     # whether it passes ``chat_template_kwargs`` to the model's chat template
     renders_template: bool = False
+    tool_advice: str = "choose a model that can call tools"  # what makes tool calls work
 
 
 LLAMACPP = ServerKind(
@@ -55,6 +56,7 @@ LLAMACPP = ServerKind(
     think_budget="thinking_budget_tokens",
     continuing={},
     renders_template=True,
+    tool_advice="start it with --jinja, and with --chat-template-file if the model's own template ignores tools",
 )
 VLLM = ServerKind(
     "vLLM",
@@ -65,6 +67,7 @@ VLLM = ServerKind(
     gives_ids=True,
     continuing={"add_generation_prompt": False, "continue_final_message": True},
     renders_template=True,
+    tool_advice="start it with --enable-auto-tool-choice and the --tool-call-parser that fits the model",
 )
 SGLANG = ServerKind(
     "SGLang",
@@ -73,6 +76,7 @@ SGLANG = ServerKind(
     {"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0},
     continuing={"continue_final_message": True},
     renders_template=True,
+    tool_advice="start it with the --tool-call-parser that fits the model",
 )
 OLLAMA = ServerKind("Ollama", "library", 4)
 OTHER = ServerKind("unknown", "", 16)

@@ -11,10 +11,12 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
+from halo_forge.models.messages import ToolCall
 from halo_forge.models.openai.failures import AnswerFailed, count_in, one_line, reports_loop
+from halo_forge.models.openai.tool_calls import UNPARSED_CALL, CallReader
 from halo_forge.thinking import THINK, thinks
 from halo_forge.types import FinishReason, JSONObject
 
@@ -31,6 +33,7 @@ _FINISH_REASONS = {
     }.items()
     for word in names.split()
 }
+_OF_CALLS = ("tool_calls", "tool_use", "function_call", "malformed_function_call")  # finish reasons
 _END_OF_CONTEXT = ("model_length", "model_context_window_exceeded")  # Mistral, Anthropic
 _NATIVE_FAILURE = re.compile("error|abort|cancel|timeout|insufficient", re.IGNORECASE)
 # A server may have the same reasoning in several of these.
@@ -63,6 +66,10 @@ class Choice:
     model: str | None = None
     provider: str | None = None
     at_end_of_context: bool = False  # the server says that its context ended the answer
+    cached_tokens: int | None = None
+    tool_calls: tuple[ToolCall, ...] = ()
+    broken_call: str | None = None
+    echo: JSONObject | None = None
 
 
 @dataclass(slots=True)
@@ -73,12 +80,14 @@ class _Pieces:
     reasoning: list[str] = field(default_factory=list)
     token_ids: list[int] | None = None
     reason: str | None = None
+    calls: CallReader = field(default_factory=CallReader)
 
     def add(self, message: dict[str, Any]) -> None:
         thoughts, text = _split_content(message.get("content") or message.get("text") or message.get("refusal"))
         for name in _REASONING_FIELDS:
             if not thoughts and name in message:
                 thoughts = "".join(_split_content(message[name]))
+        self.calls.add(message)
         self.text.append(text)
         self.reasoning.append(thoughts)
 
@@ -96,7 +105,8 @@ class ReplyReader:
     It implements `halo_forge.models.openai.http.Reader`.
     """
 
-    def __init__(self, count: int, max_tokens: int, *, is_chat: bool, is_ollama: bool = False) -> None:
+    def __init__(self, count: int, max_tokens: int, *, is_chat: bool, is_ollama: bool = False, has_tools: bool = False) -> None:
+        self._has_tools = has_tools
         self._count = count
         self._max_tokens = max_tokens
         self._is_chat = is_chat
@@ -181,9 +191,13 @@ class ReplyReader:
             think_tokens = None
         text, reasoning = "".join(pieces.text), "".join(pieces.reasoning)
         reasoning = reasoning if reasoning.strip() else ""  # templates write empty thinking if it is switched off
-        if pieces.reason is None and self._is_chat:
+        calls, broken_call = pieces.calls.finish()
+        if not pieces.calls and str(pieces.reason).lower() in _OF_CALLS:
+            broken_call = UNPARSED_CALL
+        has_call = bool(calls or broken_call)
+        if pieces.reason is None and self._is_chat and not calls:
             finish = self._unstated_finish(text, n_tokens, has_thought=bool(reasoning or think_tokens))
-        if not text.strip() and finish is not FinishReason.FILTERED:
+        if not text.strip() and finish is not FinishReason.FILTERED and not (has_call and self._has_tools):
             # A completion may end at once, or after a line break. A chat model always writes something.
             is_lost = self._is_chat and finish is not FinishReason.LENGTH
             is_lost = is_lost or (not text and (n_tokens == 0 or finish is FinishReason.UNKNOWN))
@@ -195,7 +209,11 @@ class ReplyReader:
         kept = reasoning if reasoning and not thinks(text) else None
         model, provider = _name(self._model), _name(self._provider)
         is_full = pieces.reason in _END_OF_CONTEXT
-        return Choice(text, finish, n_tokens, prompt_tokens, ids, think_tokens, kept, model, provider, is_full)
+        choice = Choice(text, finish, n_tokens, prompt_tokens, ids, think_tokens, kept, model, provider, is_full)
+        choice = replace(choice, cached_tokens=_cached_tokens(self._usage))
+        if not self._has_tools:
+            return choice
+        return replace(choice, tool_calls=calls, broken_call=broken_call, echo=pieces.calls.echo or None)
 
     def _unstated_finish(self, text: str, n_tokens: int | None, *, has_thought: bool) -> FinishReason:
         """Infer the finish reason of a chat answer for which the server gave none.
@@ -231,6 +249,12 @@ def _tokens(usage: dict[str, Any]) -> tuple[int | None, int | None, int | None]:
     if generated is not None and reasoning is not None and reasoning > generated:
         generated += reasoning
     return prompt, generated, reasoning
+
+
+def _cached_tokens(usage: dict[str, Any]) -> int | None:
+    """The prompt tokens that came from a cache, as OpenAI, DeepSeek or Anthropic report them."""
+    cached = count_in(usage.get("prompt_tokens_details") or usage.get("input_tokens_details"), "cached_tokens")
+    return count_in(usage, "prompt_cache_hit_tokens", "cache_read_input_tokens") if cached is None else cached
 
 
 def _split_content(content: object) -> tuple[str, str]:

@@ -16,8 +16,8 @@ from contextlib import suppress
 from dataclasses import replace
 
 from halo_forge.errors import EngineError, ModelError, first_line
-from halo_forge.models.base import Engine, omitted_settings, split_requests
-from halo_forge.models.messages import Reply, Request
+from halo_forge.models.base import AgentSupport, Engine, agent_support, omitted_settings, split_requests
+from halo_forge.models.messages import NOTHING_YET, Reply, Request
 from halo_forge.models.openai.address import Address
 from halo_forge.types import SampleKey
 
@@ -55,6 +55,13 @@ class SeveralServers:
     def omitted_settings(self) -> tuple[str, ...]:
         """The sampling settings that are left out of requests, because a server refused them."""
         return tuple(dict.fromkeys(name for engine in self._engines for name in omitted_settings(engine)))
+
+    @property
+    def agent_support(self) -> AgentSupport:
+        each = [agent_support(engine) for engine in self._engines]
+        context = min((one.context for one in each if one.context is not None), default=None)
+        later = all(one.tells_context_later for one in each)
+        return replace(each[0], lanes=sum(one.lanes for one in each), context=context, tells_context_later=later)
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
         """Yield the replies to `requests`, from whichever servers answer."""
@@ -99,7 +106,9 @@ class _Dispatcher:
         self._engines = engines
         self._requests = split_requests(requests, lambda: _SAMPLES_PER_REQUEST)
         self._stopped = _LinkedEvent(cancel)
-        self._unassigned: list[Request] = []  # to be taken next: those of servers that failed
+        self._unassigned: list[Request] = []  # those of servers that failed, and those that wait for their server
+        self._working = list(engines)  # the servers that have not failed
+        self._is_drained = False
         self._all_pending: dict[SampleKey, Request] = {}
         self._changed = threading.Condition()
         self._last_sample = time.monotonic()  # of any server
@@ -138,7 +147,7 @@ class _Dispatcher:
         pending: dict[SampleKey, Request] = {}
         result: BaseException | None = None
         try:
-            while self._wait_for_request():
+            while self._wait_for_request(engine):
                 try:
                     self._ask(engine, pending)
                 except EngineError:
@@ -149,10 +158,13 @@ class _Dispatcher:
                     self._take_back(pending)
         except BaseException as error:
             result = error
+        with self._changed:
+            self._working.remove(engine)
+            self._changed.notify_all()
         self._put(result)
 
     def _ask(self, engine: Engine, pending: dict[SampleKey, Request]) -> None:
-        for sample in engine.reply(self._assigned_requests(pending), self._stopped):
+        for sample in engine.reply(self._assigned_requests(engine, pending), self._stopped):
             self._last_sample = time.monotonic()
             self._put(sample)
             with self._changed:
@@ -168,25 +180,47 @@ class _Dispatcher:
             pending.clear()
             self._changed.notify_all()
 
-    def _wait_for_request(self) -> bool:
+    def _wait_for_request(self, engine: Engine) -> bool:
         """Wait for an unassigned request, and return False if there will be none.
 
         This waits as long as other servers have pending samples, because those servers may fail.
         """
         with self._changed:
-            while not self._stopped.is_set():
-                if not self._unassigned and (request := next(self._requests, None)) is not None:
+            while not (self._stopped.is_set() or self._is_drained):
+                if (request := self._take(engine)) is not None and request is not NOTHING_YET:
                     self._unassigned.append(request)
-                if self._unassigned or not self._all_pending:
-                    return bool(self._unassigned)
-                self._changed.wait(_POLL_S)
+                    return True
+                # All servers end the pass together, because an agent's next request may be for any of them.
+                self._is_drained = not (self._unassigned or self._all_pending)
+                if self._is_drained:
+                    self._changed.notify_all()
+                else:
+                    self._changed.wait(_POLL_S)
         return False
 
-    def _assigned_requests(self, pending: dict[SampleKey, Request]) -> Iterator[Request]:
+    def _take(self, engine: Engine) -> Request | None:
+        """The next request for one server; `NOTHING_YET` or ``None`` if there is none. The caller holds the lock."""
+        for at in reversed(range(len(self._unassigned))):
+            if self._may_answer(engine, self._unassigned[at]):
+                return self._unassigned.pop(at)
+        for request in self._requests:
+            if self._may_answer(engine, request):
+                return request
+            self._unassigned.append(request)
+            self._changed.notify_all()
+        return None
+
+    def _may_answer(self, engine: Engine, request: Request) -> bool:
+        """A conversation stays with the server that has its earlier turns in its cache, unless that has failed."""
+        lane = request.prompt.lane
+        own = engine if lane is None else self._engines[lane % len(self._engines)]
+        return own is engine or own not in self._working
+
+    def _assigned_requests(self, engine: Engine, pending: dict[SampleKey, Request]) -> Iterator[Request]:
         """Yield requests for one server, and record each of their samples as pending."""
         while True:
             with self._changed:
-                request = self._unassigned.pop() if self._unassigned else next(self._requests, None)
+                request = self._take(engine)
                 if request is None:
                     return
                 for index in request.indices:

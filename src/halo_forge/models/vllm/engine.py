@@ -31,7 +31,7 @@ import torch
 
 from halo_forge import thinking
 from halo_forge.errors import EngineError, EngineUnfit, ModelError
-from halo_forge.models.base import OFF, SamplingSettings, split_requests
+from halo_forge.models.base import AgentSupport, OFF, SamplingSettings, split_requests
 from halo_forge.models.directories import ADAPTER_FILE, Checkpoint, resolve
 from halo_forge.models.hub import fetch
 from halo_forge.models.messages import Prompt, Reply, Request
@@ -109,6 +109,10 @@ class VllmEngine:
         self._process: VllmProcess | None = None
         self.context = 0
         self.request_ids = itertools.count()  # unique for the life of the engine
+
+    @property
+    def agent_support(self) -> AgentSupport:
+        return AgentSupport(int(self._arguments["max_num_seqs"]), int(self._arguments["max_model_len"]), polls=True)
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
         one_by_one = split_requests(requests, lambda: 1)

@@ -84,4 +84,6 @@ def _problem(directory: Path) -> Problem:
         category=language.value,
         limits=_LIMITS.get(name, LimitOverrides()),
     )
-    return with_project(problem, project, exercise.helpers)
+    framework = project.dependencies.setup_files
+    visible = tuple(path for path in project.paths() if path in framework or not exercise.is_test(path))
+    return with_project(problem, replace(project, shown=visible), exercise.helpers)

@@ -72,6 +72,10 @@ class Exercise:
     def language(self) -> Language | None:
         return NAMES.get(PurePosixPath(self.tests[0]).suffix.removeprefix("."))
 
+    def is_test(self, path: str) -> bool:
+        """Whether a file belongs to the tests, which an agent must not see."""
+        return path in self.tests or _IS_TEST.search(path) is not None
+
     def text(self, path: str) -> str:
         """The text of any file; empty if there is no such file."""
         return _text(self.whole, path)

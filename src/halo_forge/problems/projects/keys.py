@@ -20,7 +20,7 @@ from halo_forge.errors import closest, quote, quote_path
 from halo_forge.problems.fields import Characters, Text
 from halo_forge.problems.projects.prompt import project_prompt, whole_files
 from halo_forge.problems.projects.tree import read_tree
-from halo_forge.project import Dependencies, Project, Tree, is_inside, matches
+from halo_forge.project import Dependencies, Project, Tree, is_below, is_inside, matches
 from halo_forge.types import Problem
 
 _Texts = Annotated[list[Text], BeforeValidator(lambda value: [value] if isinstance(value, str) else value)]
@@ -49,6 +49,7 @@ class ProjectRecord(BaseModel):
     tree: TextOrPath | None = None
     files: dict[str, Characters] | None = None
     show: _Texts | None = None
+    hidden: _Texts | None = None
     build: Text | None = None
     expected_tests: _Texts | None = None
     reference: dict[str, Characters] | None = None
@@ -58,7 +59,9 @@ class ProjectRecord(BaseModel):
 def with_project(problem: Problem, project: Project, shown: tuple[str, ...] = ()) -> Problem:
     """Attach a project to a problem, and add the project's files to the prompt, which had only the task."""
     solution = problem.solution or whole_files(project.reference) or None
-    return replace(problem, project=project, prompt=project_prompt(problem.prompt, project, shown), solution=solution)
+    prompt = project_prompt(problem.prompt, project, shown)
+    project = replace(project, task=problem.prompt, shown=(*shown, *project.shown))
+    return replace(problem, project=project, prompt=prompt, solution=solution)
 
 
 def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Problem:
@@ -78,6 +81,9 @@ def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Pro
     )
     shown = _plain(fields.show or [])
     _check(project, shown)
+    if fields.hidden is not None:
+        project = replace(project, hidden=tuple(path.rstrip("/") for path in _plain(fields.hidden)))
+        _check_hidden(project, shown)
     if fields.dependencies is not None:
         project = _with_dependencies(project, fields.dependencies)
     return with_project(problem, project, shown)
@@ -137,3 +143,16 @@ def _check(project: Project, shown: tuple[str, ...]) -> None:
             raise ValueError(f"the project has no file {quote(pattern)} to show; {advice}")
     if not project.expected_tests and not project.reference:
         raise ValueError("'project' does not say which tests have to pass; add 'expected_tests' or a 'reference'")
+
+
+def _check_hidden(project: Project, shown: tuple[str, ...]) -> None:
+    """Refuse a pattern that hides nothing, because a typo in it would show the tests to an agent."""
+    paths = project.paths()
+    for pattern in project.hidden or ():
+        if not any(is_below(path, pattern) for path in paths):
+            meant = closest(pattern, paths)
+            advice = "check the path" if meant is None else f"did you mean {quote(meant)}?"
+            raise ValueError(f"the project has no file or directory {quote(pattern)} to hide; {advice}")
+    for path in paths:
+        if not project.is_visible(path) and (project.is_editable(path) or any(matches(path, one) for one in shown)):
+            raise ValueError(f"{quote(path)} is in 'project.hidden' and also in 'editable' or 'show'; choose one")

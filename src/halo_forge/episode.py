@@ -1,0 +1,101 @@
+"""The frozen data types of an episode: the transcript of an agent's work on one problem.
+
+Nothing is run here: `halo_forge.solvers.agent` plays episodes, and a `halo_forge.types.Sample` carries one.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any
+
+TOOL_NAME, TOOL_ARGUMENT = "bash", "command"
+TOOL_DESCRIPTION = "Execute a bash command"
+TOOL_PARAMETERS = {
+    "type": "object",
+    "properties": {TOOL_ARGUMENT: {"type": "string", "description": "The bash command to execute"}},
+    "required": [TOOL_ARGUMENT],
+}
+
+
+class AgentFormat(StrEnum):
+    """How a model asks for a command."""
+
+    TOOLS = "tools"  # with a tool call, which the engine or the server parses
+    TEXT = "text"  # with a code block in its text
+
+
+class Ending(StrEnum):
+    """Why an episode ended."""
+
+    FINISHED = "finished"  # the model replied without a call, or submitted its patch
+    STEP_LIMIT = "step_limit"
+    CONTEXT_FULL = "context_full"
+    FORMAT_ERRORS = "format_errors"  # too many replies in a row had no usable call
+    COST_LIMIT = "cost_limit"  # only with a configuration of mini-swe-agent
+    FILTERED = "content_filter"  # a hosted server cut or withheld a reply
+
+
+@dataclass(frozen=True, slots=True)
+class Call:
+    """A command that the model asked for.
+
+    Attributes:
+        id: the id of the tool call; empty in the format ``text``.
+        output: the whole message with which the model was told the result; ``None`` if the command was not run,
+            or if it submitted the patch.
+        exit_code: ``None`` if the command was not run, or if a limit ended it.
+        echo: see `Step.echo`.
+    """
+
+    id: str
+    command: str
+    output: str | None = None
+    exit_code: int | None = None
+    echo: dict[str, Any] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One reply of the model, and the results of its commands.
+
+    Attributes:
+        text: the reply without its thinking and its tool calls.
+        format_error: for a reply without a usable call, the message with which the model was told so.
+        is_dropped: whether the reply is left out of the conversation, so that the model sees only `format_error`.
+        is_cut: whether the reply reached the token limit.
+        n_tokens, prompt_tokens, think_tokens: as in `halo_forge.types.Sample`, for this reply alone.
+        cached_tokens: the prompt tokens that came from the engine's cache.
+        model, anomalies: as in `halo_forge.types.Sample`.
+        echo: fields of the reply that its server wants back in later requests. Finished episodes do not keep them.
+    """
+
+    text: str
+    calls: tuple[Call, ...] = ()
+    reasoning: str | None = None
+    format_error: str | None = None
+    is_dropped: bool = False
+    is_cut: bool = False
+    n_tokens: int | None = None
+    prompt_tokens: int | None = None
+    cached_tokens: int | None = None
+    think_tokens: int | None = None
+    model: str | None = None
+    anomalies: tuple[str, ...] = ()
+    echo: dict[str, Any] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Episode:
+    """An agent's whole conversation.
+
+    Attributes:
+        system, task: the system message and the first user message.
+        ending: ``None`` if a failure of the server or the sandbox interrupted the episode.
+    """
+
+    format: AgentFormat
+    system: str
+    task: str
+    steps: tuple[Step, ...] = ()
+    ending: Ending | None = None

@@ -1,0 +1,109 @@
+"""The prompts and rules of an agent's loop, and halo-forge's own choice of them."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from halo_forge.episode import AgentFormat
+from halo_forge.errors import UserError, first_line
+
+if TYPE_CHECKING:
+    from jinja2 import Template
+
+DEFAULT_MAX_STEPS = 100
+DEFAULT_MAX_TOKENS = 4096  # of one reply, which may have to write a whole file
+_NAME = "halo-forge 1"  # a part of a run's identity: raise the number when a prompt or a rule changes
+
+_SYSTEM = """\
+You are a software engineer who works on a project through a Linux shell.
+
+{how}
+
+Each command runs in a new shell in {{{{cwd}}}}, so files stay, but `cd` and variables do not. There is no network, and \
+no interactive program works. Read the code before you change it, and run it to check your change.
+
+When the task is done, reply without a command. Hidden tests then judge the files as you have left them."""
+_HOW = {
+    AgentFormat.TOOLS: "To run a command, call the tool `bash`.",
+    AgentFormat.TEXT: "To run a command, end your reply with exactly one code block like this, and wait for its "
+    "output:\n\n```bash\nls\n```",
+}
+_OBSERVATION = """\
+{% if output.exception_info %}{{output.exception_info}}{% else %}exit status {{output.returncode}}{% endif %}
+{% if output.output | length <= 10000 %}{{output.output}}{% else %}{{output.output[:5000]}}
+[{{output.output | length - 10000}} characters are left out]
+{{output.output[-5000:]}}{% endif %}"""
+_FORMAT_ERROR = {
+    AgentFormat.TOOLS: "{{error}} Nothing was run. Call the tool `bash` with one argument, `command`.",
+    AgentFormat.TEXT: "{{error}} Nothing was run. Reply with exactly one code block that starts with ```bash.",
+}
+# A longer fence may enclose a shorter one, as in Markdown.
+_BLOCK = r"(?m)^ {0,3}(`{3,})(?:bash|sh|shell)[ \t]*\r?\n(.*?)\n {0,3}\1[ \t]*\r?$"
+
+
+@dataclass(frozen=True, slots=True)
+class AgentConfig:
+    """Everything that decides how an episode goes, apart from the model. Templates are Jinja.
+
+    Attributes:
+        name: identifies the configuration in a run's identity.
+        timeout_template: replaces `observation_template` for a command that a limit ended.
+        command_pattern: finds the commands in a reply of the format ``text``, as its last group.
+        submit_lines: a command submits by printing one of these lines, and then the patch. If there are none, a reply
+            without a command ends the episode, and the patch is made from the workspace.
+        submits_on_failure: whether that command may have an exit status other than 0.
+        max_format_errors: this many in a row end the episode; ``None`` for no limit.
+        drops_bad_replies: whether a reply with a format error is left out of the conversation.
+        command_cpu_s: the CPU time of one command.
+        path: where the workspace is, unless the problem has a place of its own.
+        variables: further variables for the templates.
+        notes: what the user should know about the configuration.
+    """
+
+    name: str
+    format: AgentFormat
+    system_template: str
+    task_template: str
+    observation_template: str
+    format_error_template: str
+    command_pattern: str
+    timeout_template: str | None = None
+    submit_lines: tuple[str, ...] = ()
+    submits_on_failure: bool = False
+    max_steps: int | None = DEFAULT_MAX_STEPS
+    max_cost: float | None = None
+    max_format_errors: int | None = 3
+    drops_bad_replies: bool = False
+    temperature: float | None = None
+    command_cpu_s: float = 60.0
+    path: str = "/workspace"
+    env: Mapping[str, str] = field(default_factory=lambda: {"PAGER": "cat"}, hash=False)
+    variables: Mapping[str, Any] = field(default_factory=dict, hash=False)
+    notes: tuple[str, ...] = ()
+
+    def render(self, template: str, **variables: object) -> str:
+        """Fill in one of the templates.
+
+        Raises:
+            UserError: the template, which is then the user's, is broken.
+        """
+        try:
+            return _compiled(template).render({**self.variables, **variables})
+        except Exception as error:  # an expression in a template may raise anything
+            raise UserError(f"a template of --agent-config fails: {first_line(error)}; correct it") from error
+
+
+def own_config(form: AgentFormat) -> AgentConfig:
+    """halo-forge's own prompts and rules."""
+    return AgentConfig(_NAME, form, _SYSTEM.format(how=_HOW[form]), "{{task}}", _OBSERVATION, _FORMAT_ERROR[form], _BLOCK)
+
+
+@functools.cache
+def _compiled(template: str) -> Template:
+    from jinja2 import StrictUndefined
+    from jinja2.sandbox import ImmutableSandboxedEnvironment  # a configuration may come from anywhere
+
+    return ImmutableSandboxedEnvironment(undefined=StrictUndefined).from_string(template)

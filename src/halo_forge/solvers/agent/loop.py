@@ -1,0 +1,227 @@
+"""Plays one episode: asks the model, runs its commands, and repeats that until the episode ends.
+
+Every reply is stored before its commands run. A resumed episode runs its stored commands again to rebuild its files,
+and keeps the outputs that the model has seen.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import logging
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, replace
+from typing import Protocol
+
+from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
+from halo_forge.errors import JudgeError
+from halo_forge.models.base import SamplingSettings, sample_seed
+from halo_forge.models.messages import BASH, SEED_SPACE, Prompt, Reply, Request, conversation
+from halo_forge.solvers.agent.config import AgentConfig
+from halo_forge.solvers.agent.replies import step_of
+from halo_forge.store.steps import StepLog
+from halo_forge.types import Anomaly, CommandResult, FinishReason, Problem, Sample, SampleForm
+
+_log = logging.getLogger(__name__)
+
+_CONTEXT_SLACK = 4  # engines may stop this many tokens before the end of their context
+
+
+class Shell(Protocol):
+    """The workspace of one episode. Both methods raise `JudgeError` if the sandbox fails."""
+
+    @property
+    def path(self) -> str:
+        """The directory in which commands start."""
+
+    def run(self, command: str) -> CommandResult:
+        """Run a command in a new shell."""
+
+    def patch(self) -> str:
+        """The changes so far that count for the verdict, as ``git diff --binary`` writes them."""
+
+
+class Workspaces(Protocol):
+    """Knows what an agent is told about a problem, and what it gets to work with."""
+
+    def task(self, problem: Problem) -> str:
+        """The task in words."""
+
+    def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> AbstractContextManager[Shell]:
+        """A new workspace, in which each command gets `cpu_s` seconds. A problem may insist on another `path`."""
+
+
+class _Interrupted(Exception):
+    """The server gave no reply."""
+
+
+@dataclass(frozen=True, slots=True)
+class Agent:
+    """What all episodes of a run share.
+
+    Attributes:
+        ask: returns the model's reply to a request for one sample.
+        context: the tokens that a conversation may have, if that is known.
+    """
+
+    config: AgentConfig
+    settings: SamplingSettings
+    workspaces: Workspaces
+    log: StepLog
+    ask: Callable[[Request], Reply]
+    context: int | None
+
+    def play(self, problem: Problem, index: int, lane: int) -> Sample:
+        """Play an episode, or the rest of it. If the server or the sandbox fails, the sample has only an error."""
+        config, player = self.config, _Player(self, problem, index, lane)
+        try:
+            with self.workspaces.open(problem, config.path, config.env, config.command_cpu_s) as shell:
+                ending = player.play(shell)
+                return player.sample(ending, player.submitted or "" if config.submit_lines else shell.patch())
+        except (_Interrupted, JudgeError) as error:
+            return replace(player.sample(None, ""), finish_reason=FinishReason.ERROR, error=str(error))
+
+
+class _Player:
+    """The state of one episode."""
+
+    def __init__(self, agent: Agent, problem: Problem, index: int, lane: int) -> None:
+        self._agent, self._config = agent, agent.config
+        self._problem, self._index, self._lane = problem, index, lane
+        self._task = agent.workspaces.task(problem)
+        self._episode = Episode(agent.config.format, "", "", agent.log.earlier(problem, index))
+        self.submitted: str | None = None
+
+    def play(self, shell: Shell) -> Ending:
+        self._start(shell)
+        while (ending := self._ending()) is None:
+            reply = self._agent.ask(self._request())
+            if reply.error is not None:
+                raise _Interrupted(reply.error)
+            if reply.finish_reason is FinishReason.CONTEXT:
+                return Ending.CONTEXT_FULL
+            step = step_of(reply, self._config, len(self._episode.steps), self._task)
+            if reply.finish_reason is FinishReason.FILTERED:
+                self._append(replace(step, calls=(), format_error=None))
+                return Ending.FILTERED
+            self._append(step)
+            self._store_last_step()
+            self._run_last_step(shell)
+        return ending
+
+    def _start(self, shell: Shell) -> None:
+        """Word the first two messages, and bring the workspace to where the stored steps had left it."""
+        config, variables = self._config, {"task": self._task, "cwd": shell.path}
+        system = self._agent.settings.of(self._problem).system_prompt
+        if system is None:
+            system = config.render(config.system_template, **variables)
+        self._episode = replace(self._episode, system=system, task=config.render(config.task_template, **variables))
+        done = [call for step in self._episode.steps for call in step.calls if call.output is not None]
+        if differing := sum(shell.run(call.command).exit_code != call.exit_code for call in done):
+            message = "problem '%s' was resumed, and %d of its %d commands had another exit status than before"
+            _log.warning(message, self._problem.id, differing, len(done))
+        if self._episode.steps:
+            self._run_last_step(shell)
+
+    def _ending(self) -> Ending | None:
+        """Why the episode ends after its last step; ``None`` if it continues."""
+        steps, limits, most_errors = self._episode.steps, self._agent.settings.agent, self._config.max_format_errors
+        assert limits is not None
+        if not steps:
+            return None
+        if self.submitted is not None or not (steps[-1].calls or steps[-1].format_error is not None):
+            return Ending.FINISHED
+        if self._has_filled_context(steps[-1]):
+            return Ending.CONTEXT_FULL
+        if most_errors is not None and sum(step.format_error is not None for step in steps[-most_errors:]) == most_errors:
+            return Ending.FORMAT_ERRORS
+        if limits.max_steps is not None and len(steps) >= limits.max_steps:
+            return Ending.STEP_LIMIT
+        if limits.max_cost is not None and limits.prices is not None:
+            costs = (limits.prices.cost(step.prompt_tokens, step.n_tokens, step.cached_tokens) for step in steps)
+            if sum(filter(None, costs)) >= limits.max_cost:
+                return Ending.COST_LIMIT
+        return None
+
+    def _has_filled_context(self, step: Step) -> bool:
+        context, used = self._agent.context, (step.prompt_tokens or 0) + (step.n_tokens or 0)
+        is_at_end = context is not None and used >= context - _CONTEXT_SLACK
+        return step.is_cut and (is_at_end or Anomaly.CONTEXT_FULL in step.anomalies)
+
+    def _request(self) -> Request:
+        of_step = f"{self._seed()} {len(self._episode.steps)}"
+        seed = int.from_bytes(hashlib.sha256(of_step.encode()).digest()[:4], "big") % SEED_SPACE
+        tools = (BASH,) if self._config.format is AgentFormat.TOOLS else ()
+        messages, sampling = conversation(self._episode), self._problem.sampling
+        prompt = Prompt(self._problem.id, messages, tools=tools, seed=seed, sampling=sampling, lane=self._lane)
+        return Request(prompt, self._index)
+
+    def _seed(self) -> int:
+        return sample_seed(self._agent.settings.seed, self._problem, self._index)
+
+    def _run_last_step(self, shell: Shell) -> None:
+        """Run the commands of the last step that have no output yet."""
+        *earlier, step = self._episode.steps
+        calls = list(step.calls)
+        for position, call in enumerate(step.calls):
+            if call.output is None and self.submitted is None:
+                calls[position] = self._with_result(call, shell.run(call.command))
+                self._episode = replace(self._episode, steps=(*earlier, replace(step, calls=tuple(calls))))
+                self._store_last_step()
+
+    def _with_result(self, call: Call, result: CommandResult) -> Call:
+        config = self._config
+        first_line, _, rest = result.output.lstrip().partition(b"\n")
+        may_submit = result.exit_code == 0 or (config.submits_on_failure and result.exit_code is not None)
+        if may_submit and first_line.strip().decode(errors="replace") in config.submit_lines:
+            self.submitted = rest.decode(errors="surrogateescape")
+            return replace(call, exit_code=result.exit_code)  # without an output, so a resumed episode submits again
+        text = result.output.decode(errors="replace").replace("\r\n", "\n").replace("\r", "\n")
+        if result.limit is not None and config.timeout_template is not None:
+            told = config.render(config.timeout_template, task=self._task, action={"action": call.command}, output=text)
+        else:
+            stopped = "" if result.limit is None else f"The command was stopped: it {result.limit}."
+            code = -1 if result.exit_code is None else result.exit_code
+            output = {"output": text, "returncode": code, "exception_info": stopped}
+            told = config.render(config.observation_template, task=self._task, output=output)
+        return replace(call, output=told, exit_code=result.exit_code)
+
+    def _append(self, step: Step) -> None:
+        self._episode = replace(self._episode, steps=(*self._episode.steps, step))
+
+    def _store_last_step(self) -> None:
+        steps = self._episode.steps
+        self._agent.log.add(self._problem, self._index, len(steps) - 1, steps[-1])
+
+    def sample(self, ending: Ending | None, patch: str) -> Sample:
+        """The episode so far as a sample."""
+        steps = tuple(_without_echo(step) for step in self._episode.steps)
+        finish = FinishReason.FILTERED if ending is Ending.FILTERED else FinishReason.STOP
+        anomalies = {Anomaly(name) for step in steps for name in step.anomalies} - {Anomaly.CONTEXT_FULL}
+        of_other_model = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
+        cached = [step.cached_tokens for step in steps if step.cached_tokens is not None]
+        return Sample(
+            self._problem.id,
+            self._index,
+            patch,
+            SampleForm.PATCH,
+            finish if steps else FinishReason.CONTEXT,
+            n_tokens=_total(step.n_tokens for step in steps),
+            prompt_tokens=_total(step.prompt_tokens for step in steps),
+            think_tokens=_total(step.think_tokens for step in steps),
+            cached_tokens=sum(cached) if cached or not steps else None,  # servers leave the count out if it is 0
+            seed=self._seed(),
+            model=next(of_other_model, None) or next((step.model for step in steps if step.model), None),
+            anomalies=tuple(sorted(anomalies)) or None,
+            episode=replace(self._episode, steps=steps, ending=ending),
+        )
+
+
+def _without_echo(step: Step) -> Step:
+    return replace(step, echo=None, calls=tuple(replace(call, echo=None) for call in step.calls))
+
+
+def _total(counts: Iterable[int | None]) -> int | None:
+    """The sum; ``None`` if a count is not known."""
+    listed = list(counts)
+    return None if None in listed else sum(filter(None, listed))

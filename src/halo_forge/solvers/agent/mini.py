@@ -1,0 +1,138 @@
+"""Reads a YAML configuration of mini-swe-agent, version 1 or 2, as an `AgentConfig`.
+
+Its templates, limits and way to submit apply. Its model, its container and its limit on elapsed time do not.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import platform
+import re
+from pathlib import PurePosixPath
+from typing import Annotated, Any
+
+import yaml
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
+
+from halo_forge._util.files import Source, open_file, read_text
+from halo_forge.episode import AgentFormat
+from halo_forge.errors import UserError, first_line
+from halo_forge.solvers.agent.config import AgentConfig
+
+_SUBMIT = "COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
+_SUBMIT_OF_VERSION_1 = "MINI_SWE_AGENT_FINAL_OUTPUT"
+_FENCE = "mswea_bash_command"  # of version 2's text format
+_OF_THE_IMAGE = ("BASH_ENV",)  # activates conda in the official containers
+_Limit = Annotated[int, Field(ge=0)]  # 0 is no limit
+
+
+class _Section(BaseModel):
+    model_config = ConfigDict(extra="ignore", coerce_numbers_to_str=True, protected_namespaces=(), defer_build=True)
+
+
+class _Agent(_Section):
+    system_template: str
+    instance_template: str
+    step_limit: _Limit = 0
+    cost_limit: Annotated[float, Field(ge=0)] = 3.0
+    max_consecutive_format_errors: _Limit = 3
+    wall_time_limit_seconds: _Limit = 0
+    # Version 2 has moved these to the section `model`.
+    action_observation_template: str | None = None
+    format_error_template: str | None = None
+    timeout_template: str | None = None
+    action_regex: str | None = None
+
+
+class _Sampling(_Section):
+    temperature: Annotated[float, Field(ge=0, le=10)] | None = None
+
+
+class _Model(_Section):
+    observation_template: str | None = None
+    format_error_template: str | None = None
+    action_regex: str | None = None
+    model_class: str = ""
+    model_kwargs: _Sampling = _Sampling()
+
+
+class _Environment(_Section):
+    cwd: str = ""
+    timeout: Annotated[float, Field(gt=0, le=86_400)] = 30
+    env: dict[str, str] = {}
+
+
+class _File(_Section):
+    agent: _Agent
+    model: _Model = _Model()
+    environment: _Environment = _Environment()
+
+
+def read_config(file: str) -> AgentConfig:
+    """The configuration in a file.
+
+    Raises:
+        UserError: the file can't be read, or is no such configuration.
+    """
+    source = Source(f"--agent-config {file}", UserError)
+    with open_file(file, source, wanted="a YAML file of mini-swe-agent") as stream:
+        text = read_text(stream, source)
+    try:
+        config = _config(_File.model_validate(yaml.safe_load(text)))
+        re.compile(config.command_pattern)
+    except ValidationError as error:
+        fault = error.errors()[0]
+        where = ".".join(map(str, fault["loc"]))
+        why = f"{where}: {fault['msg']}" if where else "it has no section 'agent'"
+        raise UserError(f"{source.name}: {why}; give a YAML file of mini-swe-agent") from None
+    except (yaml.YAMLError, re.error, ValueError, RecursionError) as error:
+        raise UserError(f"{source.name}: {' '.join(str(error).split()) or first_line(error)}; correct it") from None
+    _try_templates(config)
+    return config
+
+
+def _config(file: _File) -> AgentConfig:
+    agent, model, environment = file.agent, file.model, file.environment
+    is_version_1 = agent.action_observation_template is not None
+    observation = agent.action_observation_template or model.observation_template
+    format_error = agent.format_error_template or model.format_error_template
+    if observation is None or format_error is None:
+        raise ValueError(f"model.{'observation' if observation is None else 'format_error'}_template is missing")
+    pattern = agent.action_regex or model.action_regex
+    names_text = "textbased" in model.model_class or _FENCE in agent.system_template + agent.instance_template
+    digest = hashlib.sha256(json.dumps(file.model_dump(), sort_keys=True).encode()).hexdigest()
+    has_path = PurePosixPath(environment.cwd).is_absolute() and environment.cwd != "/"
+    notes = ("its limit on elapsed time is left out, because it measures the hardware",)
+    variables: dict[str, Any] = {**agent.model_dump(), **environment.model_dump(), **platform.uname()._asdict()}
+    return AgentConfig(
+        name=f"mini-swe-agent {digest[:16]}",
+        format=AgentFormat.TEXT if is_version_1 or pattern or names_text else AgentFormat.TOOLS,
+        system_template=agent.system_template,
+        task_template=agent.instance_template,
+        observation_template=observation,
+        format_error_template=format_error,
+        command_pattern=pattern or rf"```{'bash' if is_version_1 else _FENCE}\s*\n(.*?)\n```",
+        timeout_template=agent.timeout_template,
+        submit_lines=(_SUBMIT, _SUBMIT_OF_VERSION_1) if is_version_1 else (_SUBMIT,),
+        submits_on_failure=is_version_1,
+        max_steps=agent.step_limit or None,
+        max_cost=agent.cost_limit or None,
+        max_format_errors=None if is_version_1 else agent.max_consecutive_format_errors or None,
+        drops_bad_replies=not is_version_1,
+        temperature=model.model_kwargs.temperature,
+        command_cpu_s=environment.timeout,
+        path=environment.cwd if has_path else "/workspace",
+        env={name: value for name, value in environment.env.items() if name not in _OF_THE_IMAGE},
+        variables=variables,
+        notes=notes if agent.wall_time_limit_seconds else (),
+    )
+
+
+def _try_templates(config: AgentConfig) -> None:
+    """Fill in each template once, so that a broken one is found before the model is loaded."""
+    config.render(config.system_template, task="")
+    config.render(config.task_template, task="")
+    config.render(config.observation_template, task="", output={"output": "", "returncode": 0, "exception_info": ""})
+    config.render(config.format_error_template, task="", error="", actions=[], finish_reason="", has_tool_calls=False)
+    config.render(config.timeout_template or "", task="", action={"action": ""}, output="")

@@ -1,0 +1,74 @@
+"""Keeps the steps of unfinished episodes in ``x.steps.jsonl``, so that a resumed run does not pay for them again.
+
+A step is appended when the model has replied, and again when its commands have run. The later line counts. A finished
+episode is a part of its sample, and its lines here are dropped.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+import msgspec
+
+from halo_forge.episode import Step
+from halo_forge.store import files as disk
+from halo_forge.store.lines import decode_lines, encode_line
+from halo_forge.types import Problem, SampleKey
+
+
+@dataclass(frozen=True, slots=True)
+class _StepLine:
+    problem_id: str
+    index: int
+    problem_hash: str
+    number: int
+    step: Step
+
+
+def _decode(raw: bytes) -> _StepLine:
+    return msgspec.json.decode(raw, type=_StepLine)  # its errors are `ValueError`s
+
+
+class StepLog:
+    """The file of steps of a locked run. Safe to use from several threads at once."""
+
+    def __init__(self, path: Path, is_finished: Callable[[SampleKey], bool]) -> None:
+        """Read the steps of the episodes that are not finished."""
+        self._path = path
+        self._is_finished = is_finished
+        self._appender = disk.Appender(path)
+        self._lock = threading.Lock()
+        self._is_closed = False
+        disk.repair_tail(path, _decode)
+        self._earlier: dict[tuple[SampleKey, str], list[Step]] = {}
+        for _, line in decode_lines(path, _decode):
+            if line is not None and not is_finished(key := (line.problem_id, line.index)):
+                steps = self._earlier.setdefault((key, line.problem_hash), [])
+                if line.number <= len(steps):  # the steps after a damaged line are of no use
+                    steps[line.number :] = [line.step]
+
+    def earlier(self, problem: Problem, index: int) -> tuple[Step, ...]:
+        """The steps that earlier sessions have stored for an episode."""
+        return tuple(self._earlier.get(((problem.id, index), problem.hash), ()))
+
+    def add(self, problem: Problem, index: int, number: int, step: Step) -> None:
+        """Store the step `number`, from 0, of an episode."""
+        line = encode_line(asdict(_StepLine(problem.id, index, problem.hash, number, step)))
+        with self._lock:
+            if not self._is_closed:  # a cancelled episode may outlive the run
+                self._appender.append(line)
+
+    def close(self) -> None:
+        """Drop the lines of finished episodes, and the file if no line is left."""
+        with self._lock:
+            self._is_closed = True
+            self._appender.close()
+        lines = decode_lines(self._path, _decode)
+        kept = [raw for raw, line in lines if line is not None and not self._is_finished((line.problem_id, line.index))]
+        if kept:
+            disk.atomic_write(self._path, kept)
+        elif self._path.exists():
+            disk.remove(self._path)
