@@ -71,6 +71,7 @@ class Progress:
         generated: ``None`` if this session generates nothing.
         is_busy: whether judging waits for other work on the machine.
         try_number: the current try. In a later try, all counts cover only the samples that get that try.
+        steps: the replies that an agent has got in this session.
     """
 
     total: int
@@ -82,6 +83,7 @@ class Progress:
     seconds_left: float | None
     is_busy: bool
     try_number: int = 1
+    steps: int = 0
 
 
 @dataclass(frozen=True, slots=True)

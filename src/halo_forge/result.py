@@ -54,6 +54,11 @@ def _omitted_if_empty(default: object) -> Any:
     return Field(default=default, exclude_if=lambda value: not value)
 
 
+def _omitted_if_none() -> Any:
+    """A field that is left out of the file when it is not known, as it is in most runs without an agent."""
+    return Field(default=None, exclude_if=lambda value: value is None)
+
+
 class TryCount(_ResultModel):
     """Counts for one later try of one problem."""
 
@@ -115,7 +120,9 @@ class TokenCount(_ResultModel):
     """Tokens of all samples; null if the engine or the file did not count them."""
 
     prompt: Count | None = None
-    """the prompt is counted once for each sample"""
+    """the prompt is counted once for each sample, and for an agent once for each step"""
+    cached: Count | None = _omitted_if_none()
+    """prompt tokens that came from a cache"""
     completion: Count | None = None
     truncated: Count = 0
     """samples that ended at the token limit"""
@@ -143,6 +150,33 @@ class LaterTry(_ResultModel):
     completion_tokens: Count | None = None
     cost: Amount | None = None
     """US dollars; null without prices"""
+
+
+class EndingCount(_ResultModel):
+    """Counts of the judged episodes that ended in one way."""
+
+    episodes: Count = 0
+    passed: Count = 0
+
+
+class AgentCount(_ResultModel):
+    """Counts over the judged episodes of an agent."""
+
+    episodes: Count = 0
+    steps: Count = 0
+    """replies of the model"""
+    median_steps: Amount | None = None
+    max_steps: Count | None = None
+    """steps of the longest episode"""
+    commands: Count = 0
+    format_errors: Count = 0
+    """replies without a usable call"""
+    cut_replies: Count = 0
+    """replies that reached the token limit"""
+    max_context: Count | None = None
+    """tokens of the longest conversation"""
+    endings: dict[str, EndingCount] = {}
+    """by why they ended; definitions: docs/reference/agents.md"""
 
 
 class MeanTokens(_ResultModel):
@@ -182,6 +216,8 @@ class Cost(_ResultModel):
     """US dollars per million prompt tokens"""
     price_out: Amount
     """US dollars per million generated tokens"""
+    price_cached: Amount | None = _omitted_if_none()
+    """US dollars per million prompt tokens from a cache"""
     prompt_tokens: Count | None = None
     completion_tokens: Count | None = None
     total: Amount | None = None
@@ -298,6 +334,8 @@ class Result(_ResultModel):
     """planned samples that were not generated or judged because the run ended early"""
     outcomes: dict[str, Count] = {}
     """number of samples by outcome; definitions: docs/reference/verdicts.md"""
+    agent: AgentCount | None = _omitted_if_none()
+    """steps and endings, if the model worked as an agent"""
     tokens: TokenCount = TokenCount()
     cost: Cost | None = None
     """null if no prices were given"""

@@ -148,8 +148,8 @@ class ModelOptions(Options):
         list[str] | None,
         Option(
             metavar="KEY=VALUE",
-            help="A setting of the engine; repeatable. llama.cpp takes context, gpu_layers, threads, slots, cache_type, "
-            "flash_attention and chat_template, and vLLM its own arguments.",
+            help="A setting of the engine; repeatable. llama.cpp takes context, gpu_layers, threads, slots, "
+            "cache_type, flash_attention and chat_template, and vLLM its own arguments.",
         ),
     ] = None
     concurrency: Annotated[

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 from collections.abc import Sequence
 from pathlib import Path
@@ -9,17 +10,19 @@ from pathlib import Path
 from halo_forge.cli.terminal import note
 from halo_forge.cli.verbs.benchmark import ReportOptions
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
-from halo_forge.errors import UserError, quote_path
+from halo_forge.errors import UserError, pluralise, quote_path
 from halo_forge.raft.page import files_of_run, write_raft_page
 from halo_forge.raft.plan import RunPaths
 from halo_forge.result import Result
 from halo_forge.results import load_results
 from halo_forge.results.raft_run import is_summary
 from halo_forge.runs.fields import ks_as_given
-from halo_forge.runs.outputs import checked_folder, checked_page, write_file
+from halo_forge.runs.outputs import check_writable, checked_folder, checked_page, safe_name, write_file
 from halo_forge.store import RunFiles
+from halo_forge.store.lines import encode_document
 from halo_forge.types import JSONObject
 
+_MAX_NAME = 60  # characters of an id in a file name, which may have 255 bytes
 _SUMMARY_KEY = b'"chosen_cycle"'
 _MAX_SUMMARY_BYTES = 64 * 1024 * 1024  # bytes; a summary has a few numbers for each step, a result can be far larger
 
@@ -28,14 +31,35 @@ def report_results(options: ReportOptions) -> None:
     """Run `benchmark report`, on results or on the summary of a RAFT run."""
     if len(options.results) == 1 and (found := find_summary(options.results[0])) is not None:
         others = {"--figures": options.figures, "--k": options.k, "--baseline": options.baseline}
-        report_raft(found, options.html, {**others, "--force": options.force})
+        report_raft(found, options.html, {**others, "--force": options.force, "--atif": options.atif})
         return
-    if options.html is None and options.figures is None:
-        raise UserError("nothing to write; give --html FILE, or --figures DIR")
+    if options.html is None and options.figures is None and options.atif is None:
+        raise UserError("nothing to write; give --html FILE, or --figures DIR, or for an agent --atif DIR")
     results = load(options.results)
     page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
     ks = None if options.k is None else ks_as_given(options.k)
-    write_reports(tabulate(results, baseline=options.baseline, ks=ks, force=options.force), page, folder)
+    if options.atif is not None:
+        write_trajectories(results, Path(options.atif))
+    if page is not None or folder is not None:
+        write_reports(tabulate(results, baseline=options.baseline, ks=ks, force=options.force), page, folder)
+
+
+def write_trajectories(results: Sequence[Result], folder: Path) -> None:
+    """Write each episode to ``PROBLEM-INDEX.json`` in `folder`. Several results get a subfolder each."""
+    from halo_forge.report.atif import episodes_of, trajectory
+
+    check_writable(folder, f"--atif {quote_path(str(folder))}")
+    written = {path.resolve() for path in files_of(results)}  # these must not be replaced either
+    for result, episodes in [(result, episodes_of(result)) for result in results]:
+        place, count = folder / safe_name(result.name) if len(results) > 1 else folder, 0
+        for judged in episodes:
+            stem = f"{safe_name(judged.sample.problem_id)[:_MAX_NAME]}-{judged.sample.index}"
+            names = (place / f"{stem}{f'.{n}' if n else ''}.json" for n in itertools.count())  # two ids may look alike
+            file = next(name for name in names if name.resolve() not in written)
+            written.add(file.resolve())
+            write_file(file, encode_document(trajectory(result, judged)))
+            count += 1
+        note(f"ATIF     {place} ({pluralise(count, 'episode')})")
 
 
 def write_reports(comparison: Comparison | Leaderboard, page: Path | None, folder: Path | None) -> None:

@@ -54,6 +54,7 @@ def remarks(results: Sequence[Result]) -> list[str]:
     return [
         *_protocols(results),
         *_tries(results),
+        *_agents(results),
         *(line for result in results for line in _unchecked(result, _decisive(results))),
         *_settings(results, _free_settings(results)),
         *_sandboxes(results),
@@ -130,6 +131,13 @@ def _protocols(results: Sequence[Result]) -> Iterator[str]:
     names = {result.path: result.setting("protocol", "name") or "halo-forge's own" for result in results if result.run}
     if len(set(names.values())) > 1:
         yield _values_by_file("WARNING: measured with different protocols (prompt, program, limits)", names)
+
+
+def _agents(results: Sequence[Result]) -> Iterator[str]:
+    """Yield a warning if only some of the models worked as agents."""
+    ways = {one.path: "single answers" if one.agent is None else "an agent" for one in results if "sampling" in one.run}
+    if len(set(ways.values())) > 1:
+        yield _values_by_file("WARNING: measured in different ways", ways)
 
 
 def _tries(results: Sequence[Result]) -> Iterator[str]:

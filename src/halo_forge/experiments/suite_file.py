@@ -24,10 +24,11 @@ from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.spec import RunSpec, ScoreSettings
 
 _KEYS = frozenset(RunSpec.model_fields) - {"samples_file"}
-_FILES = ("model", "prompts", "only", "few_shot", "python")
+_FILES = ("model", "prompts", "only", "few_shot", "python", "agent_config")
 _COMMAND_LINE_ONLY = ("fresh", "rejudge")  # in a file they would discard the progress whenever the run is resumed
 _OF_THE_SUITE = frozenset({"output", "html"})
-_OF_EITHER = {"workers", "cluster", "price_in", "price_out", "hardware_metrics", "results_jsonl", "track"}
+_PRICES = ("price_in", "price_out", "price_cached")
+_OF_EITHER = {"workers", "cluster", *_PRICES, "hardware_metrics", "results_jsonl", "track"}
 # Which problems count and how they are judged has to be the same for all models.
 _OF_A_BENCHMARK = {*ScoreSettings.model_fields, "prompts"} - _OF_EITHER
 _OF_A_MODEL = {"model", "model_name", "engine", "engine_option", "concurrency"}

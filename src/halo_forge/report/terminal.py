@@ -11,8 +11,9 @@ from rich.text import Text
 
 from halo_forge.errors import pluralise
 from halo_forge.metrics import Metric
+from halo_forge.report.agent_text import ENDING_MEANINGS, effort_lines
 from halo_forge.report.tries_text import gain_lines
-from halo_forge.result import Cost, Hardware, Result
+from halo_forge.result import AgentCount, Cost, Hardware, Result
 from halo_forge.results.caveats import caveats_of
 from halo_forge.thinking import advised_budget
 from halo_forge.types import Estimate, Outcome
@@ -47,6 +48,8 @@ def render(result: Result) -> RenderableType:
     parts: list[RenderableType] = [_headline(result), *_protocol(result), Text(), _rates(result)]
     if result.later_tries:
         parts += [Text(), *_tries(result)]
+    if result.agent is not None:
+        parts += [Text(), _endings(result.agent), *map(Text, effort_lines(result))]
     parts += _caveats(result)
     if len(result.by_category) > 1:
         parts += [Text(), _categories(result)]
@@ -94,7 +97,7 @@ def _headline(result: Result) -> Text:
         (str(result.run["model"]["name"]), "bold"),
         " on ",
         (str(result.run["problems"]["name"]), "bold"),
-        f": {pluralise(result.total or 0, 'problem')}, {pluralise(samples, 'sample')}",
+        f": {pluralise(result.total or 0, 'problem')}, {pluralise(samples, 'episode' if result.agent else 'sample')}",
     )
 
 
@@ -141,6 +144,14 @@ def _tries(result: Result) -> Iterator[RenderableType]:
     yield Text(f"--feedback {result.feedback}; all other numbers describe the first try", "dim")
 
 
+def _endings(agent: AgentCount) -> Table:
+    table = plain_table("ending", "episodes", "passed", "")
+    table.columns[1].justify = table.columns[2].justify = "right"
+    for name, count in agent.endings.items():
+        table.add_row(name, str(count.episodes), str(count.passed), ENDING_MEANINGS.get(name, ""))
+    return table
+
+
 def _caveats(result: Result) -> Iterator[Text]:
     if caveats := caveats_of(result):
         yield Text()
@@ -174,7 +185,10 @@ def _outcomes(result: Result) -> Table:
     for outcome, count in ((Outcome(name), count) for name, count in result.outcomes.items()):
         style = OUTCOME_STYLES[outcome]
         bar = "█" * max(1, round(_BAR * count / most))
-        table.add_row(Text(outcome.value, style), str(count), Text(bar, style), OUTCOME_MEANINGS[outcome])
+        meaning = (
+            "no editable file was changed" if result.agent and outcome is Outcome.NO_CODE else OUTCOME_MEANINGS[outcome]
+        )
+        table.add_row(Text(outcome.value, style), str(count), Text(bar, style), meaning)
     return table
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
+from halo_forge.episode import AgentFormat, Ending
 from halo_forge.errors import pluralise, quote
 from halo_forge.languages import Language
 from halo_forge.problems.base import ProblemSet
@@ -241,6 +242,26 @@ def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
         yield _on_samples("cut_off", found, what, advice)
 
 
+def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
+    """Warn of episodes that failed after a limit had ended them, which another setting may change."""
+    if (agent := run.result.agent) is None:
+        return
+    is_text = run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT
+    of_format = f"try --agent-format {AgentFormat.TOOLS if is_text else AgentFormat.TEXT}"
+    if 2 * agent.cut_replies > agent.format_errors:
+        of_format = f"{pluralise(agent.cut_replies, 'reply', 'replies')} reached the token limit, so raise --max-tokens"
+    for ending, how, advice in (
+        (Ending.STEP_LIMIT, "at the step limit", "allow more with --max-steps"),
+        (Ending.CONTEXT_FULL, "with a full context", "give the model a longer one, if it has one"),
+        (Ending.FORMAT_ERRORS, "after repeated format errors", of_format),
+        (Ending.COST_LIMIT, "at the cost limit", "raise cost_limit in the file of --agent-config"),
+    ):
+        count = agent.endings.get(ending.value)
+        if count is not None and (failed := count.episodes - count.passed):
+            what = f"{failed} of {pluralise(agent.episodes, 'episode')} ended {how} and failed"
+            yield Caveat(f"agent_{ending}", what, advice, samples=failed)
+
+
 def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if most problems have identical samples, which suggests a cache or a server that ignores settings."""
     sampling, counts = run.result.setting("sampling"), run.result.problems or {}
@@ -350,6 +371,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _only_reasoning,
     _perhaps_drafts,
     _cut_off,
+    _episodes_cut_short,
     _identical_samples,
     _other_language,
     _missing_package,

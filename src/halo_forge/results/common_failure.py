@@ -79,6 +79,11 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
         return
     if sample.finish_reason is FinishReason.CONTEXT:
         yield "the prompt does not fit the model", "take a model with a longer context, or a shorter prompt"
+    if sample.episode is not None and outcome is Outcome.NO_CODE:
+        yield (
+            "the agent changed no editable file",
+            "read some episodes in the HTML report, or try another --agent-format",
+        )
     if not sample.text or sample.text.isspace():
         yield "the answer is empty", "see whether the model's chat template, --prompt-style and --stop are right"
     if sample.finish_reason is FinishReason.LENGTH and outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR):

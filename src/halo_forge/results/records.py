@@ -7,14 +7,16 @@ from dataclasses import fields
 from enum import Enum
 from pathlib import Path
 
+from halo_forge.episode import Episode
 from halo_forge.errors import ResultFileError, quote_path
+from halo_forge.models.messages import conversation
 from halo_forge.result import Result
 from halo_forge.results.tries import tries_of
 from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
 from halo_forge.store.lines import decode_line, read_lines
 from halo_forge.types import JSONObject, Outcome
 
-_LEFT_OUT = ("token_ids", "program")  # not useful in a table, and token_ids would be most of its size
+_LEFT_OUT = ("token_ids", "program", "episode")  # not useful in a table, and token_ids would be most of its size
 
 
 def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]:
@@ -47,4 +49,12 @@ def _record(judged: JudgedSample, problem: JSONObject) -> JSONObject:
         "outcome": verdict.outcome.value,
         **{name: problem.get(name) for name in ("language", "category", "difficulty")},
         **{name: one.value if isinstance(one, Enum) else one for name, one in values.items() if name not in _LEFT_OUT},
+        **_of_episode(sample.episode),
     }
+
+
+def _of_episode(episode: Episode | None) -> JSONObject:
+    if episode is None:
+        return {}
+    ending = None if episode.ending is None else episode.ending.value
+    return {"steps": len(episode.steps), "ending": ending, "messages": [one.as_dict() for one in conversation(episode)]}

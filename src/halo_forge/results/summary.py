@@ -22,6 +22,7 @@ from halo_forge.result import (
 )
 from halo_forge.results.caveats import find_caveats
 from halo_forge.results.common_failure import FailureReasons
+from halo_forge.results.episodes import EpisodeTally
 from halo_forge.results.symptoms import Symptoms, most_first
 from halo_forge.store import JudgedSample, Times, phase_spans
 from halo_forge.types import (
@@ -34,8 +35,6 @@ from halo_forge.types import (
     TestStyle,
     Verdict,
 )
-
-_MILLION = 1_000_000  # prices are per million tokens
 
 
 @dataclass(slots=True)
@@ -68,6 +67,7 @@ class Totals:
     prompt_tokens: int | None = 0
     completion_tokens: int | None = 0
     think_tokens: int | None = 0
+    cached_tokens: int | None = None
     truncated: int = 0
 
     def add(self, judged: JudgedSample) -> None:
@@ -76,12 +76,15 @@ class Totals:
         self.prompt_tokens = _plus(self.prompt_tokens, sample.prompt_tokens)
         self.completion_tokens = _plus(self.completion_tokens, sample.n_tokens)
         self.think_tokens = _plus(self.think_tokens, sample.think_tokens)
+        if sample.cached_tokens is not None:  # servers leave the count out if it is 0
+            self.cached_tokens = (self.cached_tokens or 0) + sample.cached_tokens
         self.truncated += sample.finish_reason is FinishReason.LENGTH
 
     def tokens(self, generation_s: float | None, thinking_cut: int) -> TokenCount:
         completion = self.completion_tokens
         return TokenCount(
             prompt=self.prompt_tokens,
+            cached=self.cached_tokens,
             completion=completion,
             truncated=self.truncated,
             per_second=None if completion is None or not generation_s else completion / generation_s,
@@ -111,7 +114,7 @@ def summarize(
     """
     tallies = {problem.id: _Tally() for problem in problems.problems}
     by_id = {problem.id: problem for problem in problems.problems}
-    totals, failures, symptoms = Totals(), FailureReasons(), Symptoms()
+    totals, failures, symptoms, episodes = Totals(), FailureReasons(), Symptoms(), EpisodeTally()
 
     def seen() -> Iterable[Times]:
         for one in judged:
@@ -124,6 +127,8 @@ def summarize(
             if one.verdict.outcome is not Outcome.JUDGE_ERROR:
                 tally.add(one.verdict)
                 failures.add(problem, one.sample, one.verdict)
+                if one.sample.episode is not None:
+                    episodes.add(one.sample.episode, passed=one.verdict.passed)
             yield one.times
 
     spans = phase_spans(seen())
@@ -161,6 +166,7 @@ def summarize(
         unscored=totals.outcomes[Outcome.JUDGE_ERROR],
         missing=wanted - totals.outcomes.total(),
         outcomes={outcome.value: totals.outcomes[outcome] for outcome in Outcome if totals.outcomes[outcome]},
+        agent=episodes.count(),
         tokens=tokens,
         cost=None if prices is None else cost_of(tokens, solved, prices),
         hardware=summarize_hardware(measured, spans, tokens=tokens.completion, solved=solved, notes=notes),
@@ -216,12 +222,11 @@ def _plus(total: int | None, more: int | None) -> int | None:
 
 def cost_of(tokens: TokenCount, solved: int, prices: Prices) -> Cost:
     """Cost of all samples. A total is ``None`` if a token count is missing, even if that kind of token costs 0."""
-    total = None
-    if tokens.prompt is not None and tokens.completion is not None:
-        total = (tokens.prompt * prices.prompt + tokens.completion * prices.completion) / _MILLION
+    total = prices.cost(tokens.prompt, tokens.completion, tokens.cached)
     return Cost(
         price_in=prices.prompt,
         price_out=prices.completion,
+        price_cached=prices.cached,
         prompt_tokens=tokens.prompt,
         completion_tokens=tokens.completion,
         total=total,

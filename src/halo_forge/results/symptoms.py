@@ -76,12 +76,13 @@ class Symptoms:
                 self.missing_for_tests[found[1]].add(sample)
             return
         self._add_reply(sample)
-        if THINK.start not in sample.text:
+        if sample.episode is None and THINK.start not in sample.text:
             if THINK.end in sample.text:
                 self.thinking_opened.add(sample)
             elif verdict.passed and sample.finish_reason is not FinishReason.STOP:
                 self.passed_without_thinking.add(sample)
-        text = hash(sample.text) if sample.text else None
+        said = sample.text if sample.episode is None else repr(sample.episode.steps)  # many ways lead to one patch
+        text = hash(said) if said else None
         if self._texts.setdefault(problem.id, text) != text:
             self._texts[problem.id] = None
         if not verdict.passed and (cause := self._cause(problem, sample, verdict)) is not None:
@@ -105,7 +106,7 @@ class Symptoms:
             return self.prompt_too_long
         if sample.finish_reason is FinishReason.FILTERED:
             return self.filtered
-        if verdict.outcome is Outcome.NO_CODE and is_only_reasoning(sample.text):
+        if sample.episode is None and verdict.outcome is Outcome.NO_CODE and is_only_reasoning(sample.text):
             return self.only_reasoning
         if verdict.outcome is Outcome.RUNTIME_ERROR and (found := _MISSING_MODULE.search(verdict.detail)):
             return self.missing_modules[found[1] or found[2]]

@@ -14,7 +14,7 @@ from halo_forge.models.base import AgentSettings, Sampler, SamplingSettings, age
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.spec import RunSpec
-from halo_forge.solvers.agent.config import DEFAULT_MAX_TOKENS, AgentConfig, own_config
+from halo_forge.solvers.agent.config import AgentConfig, own_config
 from halo_forge.solvers.agent.solver import AgentSolver
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.store import RunStore
@@ -43,11 +43,15 @@ def agent_config(spec: RunSpec, problems: Sequence[Problem]) -> AgentConfig:
 
     config = read_config(str(spec.agent_config))
     if wanted not in (None, config.format):
-        raise UserError(f"--agent-config {spec.agent_config} is for the format {config.format}; leave --agent-format out")
+        raise UserError(
+            f"--agent-config {spec.agent_config} is for the format {config.format}; leave --agent-format out"
+        )
     return config
 
 
-def agent_sampling(spec: RunSpec, config: AgentConfig, sampling: SamplingSettings, listener: Listener) -> SamplingSettings:
+def agent_sampling(
+    spec: RunSpec, config: AgentConfig, sampling: SamplingSettings, listener: Listener
+) -> SamplingSettings:
     """The run's `sampling` with an agent's settings and defaults."""
     max_steps = config.max_steps if spec.max_steps is None else spec.max_steps
     agent = AgentSettings(config.format, max_steps, config.name)
@@ -57,12 +61,14 @@ def agent_sampling(spec: RunSpec, config: AgentConfig, sampling: SamplingSetting
     elif config.max_cost is not None:
         notes.append(f"its cost limit of ${config.max_cost:g} applies only with --price-in and --price-out")
     if agent.max_steps is None and agent.max_cost is None:
-        raise UserError(f"--agent-config {spec.agent_config} has no step limit, so an episode may never end; add --max-steps N")
+        raise UserError(
+            f"--agent-config {spec.agent_config} has no step limit, so an episode may never end; add --max-steps N"
+        )
     for note in notes:
         listener(Note(f"note: --agent-config: {note}"))
     if config.temperature is not None and "temperature" not in spec.chosen_sampling():
         sampling = replace(sampling, temperature=config.temperature)
-    return replace(sampling, agent=agent, max_tokens=spec.max_tokens or DEFAULT_MAX_TOKENS)
+    return replace(sampling, agent=agent)
 
 
 @contextlib.contextmanager

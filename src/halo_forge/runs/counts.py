@@ -157,6 +157,7 @@ class Counts:
             seconds_left=self.seconds_left,
             is_busy=self.is_busy(),
             try_number=self.try_number,
+            steps=self.steps,
         )
 
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from halo_forge.errors import ModelError, UserError
 from halo_forge.events import Listener, Note
 from halo_forge.models import gguf
-from halo_forge.models.base import GenerationRequest, Sampler, omitted_settings, runs_on_this_cpu
+from halo_forge.models.base import GenerationRequest, ModelInfo, Sampler, omitted_settings, runs_on_this_cpu
 from halo_forge.models.defaults import described, with_model_sampling
 from halo_forge.models.function import ITS_OWN_SETTINGS, FunctionEngine, ModelFunction
 from halo_forge.models.registry import EngineRequest, ModelSource, check_request, find_model
@@ -126,6 +126,11 @@ class FromModel:
         """
         return self._spec.model_name or self._sampler.info.name
 
+    @property
+    def _info(self) -> ModelInfo:
+        """The engine's description of the model. No seed fixes an episode, whose commands may print anything."""
+        return self._sampler.info if self._agent is None else replace(self._sampler.info, deterministic=False)
+
     def _open_function(self, function: ModelFunction) -> Sampler:
         unknown = tuple(name for name in ITS_OWN_SETTINGS if name not in self._spec.chosen_sampling())  # if greedy
         self._sampling = replace(self._sampling, left_to_server=unknown)
@@ -157,7 +162,7 @@ class FromModel:
 
     def settings(self) -> JSONObject:
         """The part of the run's identity that determines the generated texts."""
-        info = {key: value for key, value in asdict(self._sampler.info).items() if key not in ("source", "size_bytes")}
+        info = {key: value for key, value in asdict(self._info).items() if key not in ("source", "size_bytes")}
         spec = self._spec
         tries = {} if spec.most_tries == 1 else {"tries": spec.most_tries, "feedback": spec.feedback_kind.value}
         return {"model": info, "sampling": self._sampling.identity(), "samples": spec.samples_each, **tries}
@@ -228,7 +233,7 @@ class FromModel:
         """The model's description for the result, with the engine versions and refused settings of all sessions."""
         stored = store.identity["model"]
         return (
-            asdict(self._sampler.info)
+            asdict(self._info)
             | {"name": self._name, "size_bytes": self._size}
             | {key: stored[key] for key in identity.GROWING if key in stored}
         )

@@ -120,7 +120,7 @@ def merge(
         raise different_run(files, found)
     page = checked_page(html, files.all(), merged.stem)
     cost = parts[0].result.cost
-    prices = None if cost is None else Prices(cost.price_in, cost.price_out)
+    prices = None if cost is None else Prices(cost.price_in, cost.price_out, cost.price_cached)
     with RunStore.open(merged, identity, fresh=True) as store:  # an earlier merge may be of other verdicts
         for part in parts:
             part.add_to(store)
@@ -230,7 +230,7 @@ def _summary_settings(part: _ShardResult) -> dict[str, Any]:
         "feedback": part.result.feedback,
         "k": part.result.setting("k"),
         "metrics": list(part.result.metrics),
-        "prices": None if cost is None else [cost.price_in, cost.price_out],
+        "prices": None if cost is None else [cost.price_in, cost.price_out, cost.price_cached],
     }
 
 

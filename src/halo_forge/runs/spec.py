@@ -47,6 +47,7 @@ from halo_forge.types import Feedback, Limits, Prices, Problem, PromptStyle
 from halo_forge.verifiers.config import JudgeConfig
 
 DEFAULT_SAMPLES = 20
+AGENT_MAX_TOKENS = 4096  # of one reply, which may have to write a whole file
 DEFAULT_KS = (1, 5, 10)
 _PRICE = allowed(lambda price: 0 <= price < math.inf, "give US dollars for a million tokens, 0 or more", "is not valid")
 _SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
@@ -279,9 +280,11 @@ class RunSettings(ScoreSettings):
         """
         harness = self.harness
         names = () if harness is None else ("temperature", "top_p", "max_tokens", "system_prompt", "prompt_style")
-        of_harness = {name: getattr(harness, name) for name in names}
+        defaults = {name: getattr(harness, name) for name in names}
+        if self.is_agent:
+            defaults["max_tokens"] = AGENT_MAX_TOKENS
         tries = self.most_tries if self.most_tries > 1 else None
-        return SamplingSettings(**of_harness | self._given_sampling(), protocol=harness, tries=tries)
+        return SamplingSettings(**defaults | self._given_sampling(), protocol=harness, tries=tries)
 
     def chosen_sampling(self) -> dict[str, str]:
         """The names of the sampling settings that the user set, each mapped to the option that set it."""

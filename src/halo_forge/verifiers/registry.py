@@ -45,7 +45,7 @@ class AutoVerifier:
         """Combine verifiers; `custom` judges the problems that have their own test command."""
         self._custom = custom
         self.projects = projects
-        self._functions = functions
+        self.functions = functions
         self.by_language = by_language
         self._prepared: set[Language] = set()
         self._preparing = threading.Lock()
@@ -66,7 +66,7 @@ class AutoVerifier:
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         if problem.blank is not None:
-            return self._functions.verify(problem, sample)
+            return self.functions.verify(problem, sample)
         if problem.project is not None:
             return self.projects.verify(problem, sample)
         if (answered := as_answered(problem, sample)) is not problem:

@@ -10,7 +10,14 @@ import typer
 
 from halo_forge.cli import completion, options
 from halo_forge.cli.commands import Options
-from halo_forge.cli.options import AgentOptions, JudgingOptions, ModelOptions, OutputOptions, ProblemOptions, SamplingOptions
+from halo_forge.cli.options import (
+    AgentOptions,
+    JudgingOptions,
+    ModelOptions,
+    OutputOptions,
+    ProblemOptions,
+    SamplingOptions,
+)
 
 # Shows first results within a minute on two CPUs.
 FIRST_RUN = """\
@@ -240,6 +247,9 @@ class ReportOptions(Options):
     results: options.Results
     html: options.Html = None
     figures: options.Figures = None
+    atif: Annotated[
+        str | None, options.path_option(metavar="DIR", help="Also write an agent's episodes as ATIF, one file each.")
+    ] = None
     k: Annotated[
         str | None, typer.Option(metavar="K,K,…", help="Show pass@k for these k.", show_default="the results'")
     ] = None

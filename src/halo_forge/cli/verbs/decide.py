@@ -8,7 +8,14 @@ from typing import Annotated, ClassVar
 import typer
 
 from halo_forge.cli import completion, options
-from halo_forge.cli.options import AgentOptions, JudgingOptions, ModelOptions, OutputOptions, ProblemOptions, SamplingOptions
+from halo_forge.cli.options import (
+    AgentOptions,
+    JudgingOptions,
+    ModelOptions,
+    OutputOptions,
+    ProblemOptions,
+    SamplingOptions,
+)
 
 DECIDE_HELP = """\
 Sample two models only until their difference is settled.

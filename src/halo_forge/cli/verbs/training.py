@@ -128,6 +128,7 @@ class RaftOptions(
         "metrics": "benchmark compare calculates them from the run's results",
         "price_in": "the model runs on this machine",
         "price_out": "the model runs on this machine",
+        "price_cached": "the model runs on this machine",
         "results_jsonl": "each phase has its own sample file, with the verdicts",
         "rejudge": "later cycles were trained on the stored verdicts",
     }

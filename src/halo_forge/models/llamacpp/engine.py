@@ -90,7 +90,6 @@ class LlamaCppEngine:
         chats = header.has_chat_template or options.chat_template is not None
         self._style = prompting.style_of(settings, PromptStyle.CHAT if chats else PromptStyle.COMPLETION)
         backend = f"[{gpus[0].backend}]" if gpus else ""
-        may_vary = gpus or header.has_plain_floats or options.flash_attention or settings.agent is not None
         self.agent_support = AgentSupport(self._slots, self._context, _TOOL_ADVICE, polls=True)
         self.info = ModelInfo(
             name=path.stem if name is None else name,
@@ -98,7 +97,7 @@ class LlamaCppEngine:
             engine=build.engine,
             engine_version=f"{build.program}{backend} {build.version}{options.shown}",
             sha256=sha256_of(path),
-            deterministic=build.is_pinned and not may_vary,
+            deterministic=build.is_pinned and not (gpus or header.has_plain_floats or options.flash_attention),
         )
         self._model: RunningModel | None = None
         self._mark_tokens: dict[thinking.Marks, list[str]] = {}

@@ -74,7 +74,9 @@ class Stream:
             if reason := choice.get("finish_reason"):
                 self._ended = offset, FinishReason.LENGTH if reason == "length" else FinishReason.STOP
         if usage := chunk.get("usage"):
-            self._finish(*self._ended, usage["completion_tokens"], usage["prompt_tokens"], cached=self._timings.get("cache_n"))
+            self._finish(
+                *self._ended, usage["completion_tokens"], usage["prompt_tokens"], cached=self._timings.get("cache_n")
+            )
 
     def _cut(self, pieces: list[str]) -> str | None:
         """The text before a stop sequence, if the last piece completed one."""
@@ -101,7 +103,13 @@ class Stream:
         )
 
     def _finish(
-        self, offset: int, reason: FinishReason, n_tokens: int, prompt_tokens: int | None, cut: str | None = None, cached: int | None = None
+        self,
+        offset: int,
+        reason: FinishReason,
+        n_tokens: int,
+        prompt_tokens: int | None,
+        cut: str | None = None,
+        cached: int | None = None,
     ) -> None:
         prompt, index = self.request.prompt, self.request.first_index + offset
         pieces = self._pieces[offset]

@@ -105,7 +105,14 @@ class Asker:
         url = f"{client.root if form.api.is_ollamas else client.base}{form.api.value}"
         body = request_body(request, self._settings, form, max_tokens)
         is_chat, is_ollama = form.style is PromptStyle.CHAT, form.model.kind is OLLAMA
-        reader = partial(ReplyReader, request.count, max_tokens, is_chat=is_chat, is_ollama=is_ollama, has_tools=bool(request.prompt.tools))
+        reader = partial(
+            ReplyReader,
+            request.count,
+            max_tokens,
+            is_chat=is_chat,
+            is_ollama=is_ollama,
+            has_tools=bool(request.prompt.tools),
+        )
         return await client.request(url, body, f"problem '{request.prompt.id}'", reader)
 
     async def _within_context(self, request: Request, form: RequestFormat) -> list[Choice]:

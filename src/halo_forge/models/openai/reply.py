@@ -105,7 +105,9 @@ class ReplyReader:
     It implements `halo_forge.models.openai.http.Reader`.
     """
 
-    def __init__(self, count: int, max_tokens: int, *, is_chat: bool, is_ollama: bool = False, has_tools: bool = False) -> None:
+    def __init__(
+        self, count: int, max_tokens: int, *, is_chat: bool, is_ollama: bool = False, has_tools: bool = False
+    ) -> None:
         self._has_tools = has_tools
         self._count = count
         self._max_tokens = max_tokens

@@ -31,7 +31,7 @@ import torch
 
 from halo_forge import thinking
 from halo_forge.errors import EngineError, EngineUnfit, ModelError
-from halo_forge.models.base import AgentSupport, OFF, SamplingSettings, split_requests
+from halo_forge.models.base import OFF, AgentSupport, SamplingSettings, split_requests
 from halo_forge.models.directories import ADAPTER_FILE, Checkpoint, resolve
 from halo_forge.models.hub import fetch
 from halo_forge.models.messages import Prompt, Reply, Request

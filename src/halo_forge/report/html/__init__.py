@@ -38,7 +38,7 @@ from halo_forge.results.beside import ResultEvidence, evidence_of, joined_eviden
 from halo_forge.results.raft_run import RaftRun
 from halo_forge.types import JSONObject
 
-_SCRIPTS = ("theme", "text", "highlight", "diff", "data", "filters", "detail", "list")
+_SCRIPTS = ("theme", "text", "highlight", "diff", "data", "filters", "episode", "detail", "list")
 
 
 def evidences_of(comparison: Comparison | Leaderboard) -> list[ResultEvidence]:

@@ -24,6 +24,7 @@ from halo_forge.report.comparison_text import (
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.html import charts
 from halo_forge.report.html.effort import effort_section, hardware_section, resource_section
+from halo_forge.report.html.episodes import episode_section
 from halo_forge.report.html.parts import Section, Table
 from halo_forge.report.terminal import format_interval, format_percent
 from halo_forge.report.tries_text import gain_lines
@@ -79,6 +80,7 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     gaps = [(name, gap) for name, evidence in zip(names, evidences, strict=True) for gap in evidence.gaps]
     sections = (
         _tries(rows),
+        episode_section([row.result for row in rows]),
         _curves(comparison),
         outcome_section(results_by_model(comparison), evidences),
         resource_section(comparison),

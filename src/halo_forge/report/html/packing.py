@@ -23,6 +23,7 @@ from halo_forge._util.truncate import CUT, truncate
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.report.chart_data import results_by_model
+from halo_forge.report.html.episodes import episode_fields
 from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence, StoredAnswer
 from halo_forge.types import JSONObject, Outcome
@@ -131,6 +132,7 @@ def _answer(answer: StoredAnswer) -> JSONObject:
         "case": verdict.case,
         "stdout": verdict.stdout,
         "feedback": sample.feedback,
+        "episode": sample.episode and episode_fields(sample.episode),
         "later": [{**_answer(one), "letter": _LETTERS[one.verdict.outcome]} for one in answer.later] or None,
     }
     return {name: value for name, value in fields.items() if value is not None}

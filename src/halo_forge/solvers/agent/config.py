@@ -14,7 +14,6 @@ if TYPE_CHECKING:
     from jinja2 import Template
 
 DEFAULT_MAX_STEPS = 100
-DEFAULT_MAX_TOKENS = 4096  # of one reply, which may have to write a whole file
 _NAME = "halo-forge 1"  # a part of a run's identity: raise the number when a prompt or a rule changes
 
 _SYSTEM = """\
@@ -22,8 +21,8 @@ You are a software engineer who works on a project through a Linux shell.
 
 {how}
 
-Each command runs in a new shell in {{{{cwd}}}}, so files stay, but `cd` and variables do not. There is no network, and \
-no interactive program works. Read the code before you change it, and run it to check your change.
+Each command runs in a new shell in {{{{cwd}}}}, so files stay, but `cd` and variables do not. There is no network, \
+and no interactive program works. Read the code before you change it, and run it to check your change.
 
 When the task is done, reply without a command. Hidden tests then judge the files as you have left them."""
 _HOW = {
@@ -98,7 +97,9 @@ class AgentConfig:
 
 def own_config(form: AgentFormat) -> AgentConfig:
     """halo-forge's own prompts and rules."""
-    return AgentConfig(_NAME, form, _SYSTEM.format(how=_HOW[form]), "{{task}}", _OBSERVATION, _FORMAT_ERROR[form], _BLOCK)
+    return AgentConfig(
+        _NAME, form, _SYSTEM.format(how=_HOW[form]), "{{task}}", _OBSERVATION, _FORMAT_ERROR[form], _BLOCK
+    )
 
 
 @functools.cache

@@ -133,7 +133,10 @@ class _Player:
             return Ending.FINISHED
         if self._has_filled_context(steps[-1]):
             return Ending.CONTEXT_FULL
-        if most_errors is not None and sum(step.format_error is not None for step in steps[-most_errors:]) == most_errors:
+        if (
+            most_errors is not None
+            and sum(step.format_error is not None for step in steps[-most_errors:]) == most_errors
+        ):
             return Ending.FORMAT_ERRORS
         if limits.max_steps is not None and len(steps) >= limits.max_steps:
             return Ending.STEP_LIMIT
@@ -209,7 +212,7 @@ class _Player:
             n_tokens=_total(step.n_tokens for step in steps),
             prompt_tokens=_total(step.prompt_tokens for step in steps),
             think_tokens=_total(step.think_tokens for step in steps),
-            cached_tokens=sum(cached) if cached or not steps else None,  # servers leave the count out if it is 0
+            cached_tokens=sum(cached) if cached else None,  # servers leave the count out if it is 0
             seed=self._seed(),
             model=next(of_other_model, None) or next((step.model for step in steps if step.model), None),
             anomalies=tuple(sorted(anomalies)) or None,

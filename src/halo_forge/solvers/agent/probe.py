@@ -14,7 +14,6 @@ from halo_forge.solvers.agent.replies import tool_calls_of
 _log = logging.getLogger(__name__)
 
 _ENOUGH_CONTEXT = 32_000
-_SHOWN_CHARACTERS = 200
 # Several, because a weak model may miss one, and differently worded, because it may be greedy.
 _QUESTIONS = (
     "Call the tool bash with the command `ls`.",
@@ -39,7 +38,7 @@ def check_tool_calls(engine: Engine, cancel: threading.Event) -> None:
         calls, error = tool_calls_of(reply, number)
         if calls:
             return
-    seen = reply.error or error or f"its last reply was {quote(' '.join(reply.text.split())[:_SHOWN_CHARACTERS])}"
+    seen = reply.error or error or f"its last reply was {quote(' '.join(reply.text.split()))}"
     raise ModelError(
         f"{engine.info.name} made no valid tool call in {len(_QUESTIONS)} tries ({seen}); {advice}, or add "
         f"--agent-format {AgentFormat.TEXT}"

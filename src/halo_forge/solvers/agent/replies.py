@@ -32,8 +32,6 @@ def step_of(reply: Reply, config: AgentConfig, number: int, task: str) -> Step:
     calls, error = _in_text(text, config) if config.format is AgentFormat.TEXT else tool_calls_of(reply, number)
     if is_cut and not (calls and config.format is AgentFormat.TEXT):  # a parser may have completed a call that was cut
         calls, error = (), _CUT
-    elif any("\0" in call.command for call in calls):
-        error = "A command cannot contain a NUL character."
     elif not calls and error is None and config.submit_lines:
         error = "No tool call was found in the reply, and every reply needs one."
     step = Step(

@@ -26,7 +26,7 @@ from halo_forge.errors import JudgeError, quote
 from halo_forge.project import Project
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.sandbox.environment import MEBIBYTE, PATH, speedups_enabled
-from halo_forge.types import Execution, Language, Limits, Outcome, Problem, Sample, Verdict
+from halo_forge.types import Execution, Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.verifiers.caches import cache_error
 from halo_forge.verifiers.extract import Refusal
@@ -34,6 +34,7 @@ from halo_forge.verifiers.project import forgery, messages, own_tests, recaps
 from halo_forge.verifiers.project.command import TestRun, project_command
 from halo_forge.verifiers.project.edits import edited_files
 from halo_forge.verifiers.project.expected import ExpectedTest, expected_from, has_variants, results_of
+from halo_forge.verifiers.project.git_patches import Patched, apply_patch
 from halo_forge.verifiers.project.reports import Status, lacks_test_names
 from halo_forge.verifiers.project.setup import setup_of
 from halo_forge.verifiers.python.interpreter import own_interpreter
@@ -71,7 +72,7 @@ class ProjectVerifier:
         self.versions: dict[Language, Mapping[str, str]] = {}
         self._context = context
         self._tools = tools
-        self._python = own_interpreter() if context.python is None else context.python
+        self.python = own_interpreter() if context.python is None else context.python
         self._locks = defaultdict[str, threading.Lock](threading.Lock)
         self._of_reference: dict[str, _Baseline | str] = {}  # or why it fails
         self._of_untouched: dict[str, _Baseline] = {}
@@ -83,20 +84,23 @@ class ProjectVerifier:
         key = self._key(problem)
         reference = self._reference(problem, key) if project.reference else None
         expected = [*map(ExpectedTest, project.expected_tests)] if reference is None else reference.expected
-        files = edited_files(problem, sample)
-        if isinstance(files, Refusal):
-            return builder.build(files.outcome, compiled=False, detail=files.detail, errors=files.detail)
+        is_patch = sample.form is SampleForm.PATCH
+        changes = apply_patch(self._context, project, sample.text) if is_patch else edited_files(problem, sample)
+        if isinstance(changes, Refusal):
+            return builder.build(changes.outcome, compiled=False, detail=changes.detail, errors=changes.detail)
+        files = changes.files if isinstance(changes, Patched) else changes
         ignored = [path for path, text in files.items() if own_tests.belongs_to_tests(project, path, text)]
         files = {path: text for path, text in files.items() if path not in ignored}
         if forged := forgery.forges(project, problem.prompt, files, expected):
             return builder.build(Outcome.BAD_EDIT, compiled=False, detail=forged, errors=forged)
-        run = self._run(problem, files)
+        run = self._run(problem, files, changes if isinstance(changes, Patched) else None)
         if reference is None and has_variants(expected, run.tests):
             expected = self._untouched(problem).expected
         verdict = _verdict(run, project, expected, self._limits(problem), builder)
         if not verdict.passed:
             self._check_project(problem, key, run, expected)
-            return replace(verdict, detail="\n".join([verdict.detail, *_notes_on_edits(project, files, ignored)]))
+            notes = _notes_on_edits(project, {} if is_patch else files, ignored)
+            return replace(verdict, detail="\n".join([verdict.detail, *notes]))
         if self._has_exited_early(problem, run, reference):
             detail = "the answer ended the test runner before it had finished"
             return replace(verdict, outcome=Outcome.RUNTIME_ERROR, detail=detail, tests_passed=0)
@@ -168,7 +172,7 @@ class ProjectVerifier:
             versions = {**self.versions.get(problem.language, {}), **store.versions(self.dependencies(problem))}
         except DependencyError as error:
             raise JudgeError(str(error)) from error
-        machine = (__version__, self._context.sandbox.tier, versions, self._python.version, self._python.packages)
+        machine = (__version__, self._context.sandbox.tier, versions, self.python.version, self.python.packages)
         content = (problem.hash, _project(problem).reference, self._limits(problem), machine, _STORED)
         return hashlib.sha256(ascii(content).encode()).hexdigest()
 
@@ -219,21 +223,29 @@ class ProjectVerifier:
                 self._of_untouched[problem.hash] = _Baseline(expected, forgery.has_summary(run), frozenset(faults))
         return self._of_untouched[problem.hash]
 
-    def _run(self, problem: Problem, changed: Mapping[str, str]) -> TestRun:
-        command = project_command(_project(problem), changed, self._limits(problem), (), {})
+    def _run(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None = None) -> TestRun:
+        project = _project(problem)
+        if patched is not None:
+            project, changed = patched.archived(project, changed)
+        command = project_command(project, changed, self._limits(problem), (), {})
         return TestRun.of(self._execute(command, self.dependencies(problem)))
 
     def _execute(self, command: Command, dependencies: Sequence[Dependency]) -> Execution:
         """Run a command that sees all tools, and these dependencies."""
+        tools, env = self.environment(dependencies)
+        read_only = tuple(dict.fromkeys([*self.python.read_only, *tools, *([store.root()] if dependencies else [])]))
+        return self._context.run(replace(command, read_only=read_only, env=env))
+
+    def environment(self, dependencies: Sequence[Dependency]) -> tuple[tuple[Path, ...], dict[str, str]]:
+        """The directories of all tools, and the variables by which commands find them and these dependencies."""
         tools, path = self._tools()
         # The system's directories come last, so that a command gets the compiler whose version the run records.
         path = ":".join(sorted(path.split(":"), key=PATH.split(":").__contains__))
-        python = self._python
+        python = self.python
         if python.packages is not None:
             path = f"{python.executable.parent}:{path}"
         env = {**python.env, "PATH": path, "PYTHON": str(python.executable), "PYTHONDONTWRITEBYTECODE": "1"}
-        read_only = tuple(dict.fromkeys([*python.read_only, *tools, *([store.root()] if dependencies else [])]))
-        return self._context.run(replace(command, read_only=read_only, env=env | store.environment(dependencies)))
+        return tools, env | store.environment(dependencies)
 
     def _limits(self, problem: Problem) -> ResourceLimits:
         limits, compiling = problem.limits.apply(project_limits(self._context.limits)), self._context.compile_limits()

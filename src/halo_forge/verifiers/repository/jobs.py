@@ -46,8 +46,8 @@ class Checkout:
         if "pytest" not in (python.packages or ()):
             raise ToolchainError(f"pytest is not installed for the project; run: {_installer(python)} pytest")
         self.context, self.tree, self.roots = context, tree, tuple(roots)
-        self._python = python
-        self._originals = Originals(python, tree, roots, folders)
+        self.python = python
+        self.originals = Originals(python, tree, roots, folders)
 
     def limits(self, cpu_s: float, memory_mb: int | None = None) -> ResourceLimits:
         """The limits of a job. The default memory is the compile limit or the run limit, whichever is higher."""
@@ -63,16 +63,16 @@ class Checkout:
     def command(self, job: str, limits: ResourceLimits, project: Project | None = None, **payload: object) -> Command:
         """The command for a job on the whole tree, or on the `project` of a problem."""
         files = archive(Project(self.tree, (), "") if project is None else project, {})
-        mounts = self._originals.mounts(None if project is None else project.editable[0])
+        mounts = self.originals.mounts(None if project is None else project.editable[0])
         return Command(
-            argv=(str(self._python.executable), "-s", "-c", START, "repository", job, PAYLOAD_FD, RESULT_FD),
+            argv=(str(self.python.executable), "-s", "-c", START, "repository", job, PAYLOAD_FD, RESULT_FD),
             limits=limits,
-            files={ARCHIVE: self._python.archive},
+            files={ARCHIVE: self.python.archive},
             payload=json.dumps({**payload, "roots": self.roots}).encode() + b"\n" + files,
             wants_result=True,
             read_only=mounts.read_only,
             hidden=mounts.hidden,
-            env={**self._python.env, "PYTHONDONTWRITEBYTECODE": "1"},
+            env={**self.python.env, "PYTHONDONTWRITEBYTECODE": "1"},
         )
 
 
@@ -98,6 +98,11 @@ def without_tests(project: Project) -> Project:
         path: text for path, text in project.tree.files.items() if not is_test(path) and path not in named - doctested
     }
     return replace(project, tree=Tree(files, project.tree.executable))
+
+
+def with_visible_files(project: Project) -> Project:
+    """The project as an agent sees it: every file but the tests."""
+    return replace(without_tests(project), hidden=())
 
 
 @dataclass(frozen=True, slots=True)

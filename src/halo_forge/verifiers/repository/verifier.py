@@ -16,13 +16,14 @@ from pathlib import Path
 from halo_forge.errors import JudgeError, ToolchainError, pluralise
 from halo_forge.project import Project
 from halo_forge.sandbox.base import ResourceLimits
-from halo_forge.types import Blank, Execution, JSONObject, Outcome, Problem, Sample, Verdict
+from halo_forge.types import Blank, Execution, JSONObject, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.verifiers.extract import MAX_CHARACTERS, Refusal, extract_program, strip_reasoning
 from halo_forge.verifiers.project.edits import edited_files
+from halo_forge.verifiers.project.git_patches import apply_patch
 from halo_forge.verifiers.python.interpreter import find_interpreter
 from halo_forge.verifiers.python.suites import MAY_NEED_ONE_PROCESS, NEEDS_ONE_PROCESS, shares_process
-from halo_forge.verifiers.repository.jobs import Checkout, Report, without_tests
+from halo_forge.verifiers.repository.jobs import Checkout, Report, with_visible_files, without_tests
 from halo_forge.verifiers.repository.origins import environment_of, origin_of
 from halo_forge.verifiers.safe_errors import own_exception
 from halo_forge.verifiers.special_judge.interaction import interact
@@ -45,10 +46,11 @@ class RepositoryVerifier:
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         """Put the answer's function into the project, run the problem's tests, and return the verdict."""
-        builder, code = VerdictBuilder(sample), answer_code(problem, sample)
+        builder, is_patch = VerdictBuilder(sample), sample.form is SampleForm.PATCH
+        code = self._patched_file(problem, sample) if is_patch else answer_code(problem, sample)
         if isinstance(code, Refusal):
             return builder.build(code.outcome, compiled=False, detail=code.detail, errors=code.detail)
-        checkout = self._checkout(problem)
+        checkout = self.checkout(problem)
         trial = run_tests(checkout, problem, code)
         verdict = trial.verdict(builder)
         if verdict.passed or not verdict.compiled:
@@ -62,7 +64,13 @@ class RepositoryVerifier:
                 raise JudgeError(f"{NEEDS_ONE_PROCESS}, which {reason}; {advice}")
         return verdict
 
-    def _checkout(self, problem: Problem) -> Checkout:
+    def _patched_file(self, problem: Problem, sample: Sample) -> str | Refusal:
+        project = with_visible_files(parts_of(problem)[0])
+        patched = apply_patch(self._context, project, sample.text)
+        return patched if isinstance(patched, Refusal) else patched.files[project.editable[0]]
+
+    def checkout(self, problem: Problem) -> Checkout:
+        """The project of a problem with its Python environment. Raises `JudgeError` if that can't be used."""
         project, blank = parts_of(problem)
         key = (project.tree.digest, blank.roots)
         with self._locks[key]:

@@ -35,7 +35,7 @@ async function render() {
   const models = index.models.map((_, model) => model).filter((model) => problem.outcomes[model].length);
   dialog.replaceChildren(
     heading(number, problem),
-    ...taskParts(texts && texts.task, problem.language ?? ""),
+    ...taskParts(texts && texts.task, problem.language ?? "", texts?.answers.flat().every((answer) => answer.episode)),
     texts ? "" : make("p", { class: "note" }, "The texts of this problem are not in this file."),
     make("div", { class: "columns" }, ...models.map((model) => column(problem, model, at[model], texts))),
   );
@@ -54,9 +54,10 @@ function heading(number, problem) {
     make("div", { class: "buttons" }, go(-1, "Previous", "back"), go(1, "Next", "on"), close));
 }
 
-function taskParts(task, language) {
+function taskParts(task, language, isOfAgents) {
   if (!task) return [];
-  const parts = [make("details", { open: true }, make("summary", {}, "Prompt"), box("Prompt", answerNodes(task.prompt, language, false)))];
+  // An agent never gets this prompt; its episode has its own.
+  const parts = isOfAgents ? [] : [make("details", { open: true }, make("summary", {}, "Prompt"), box("Prompt", answerNodes(task.prompt, language, false)))];
   if (task.tests) parts.push(make("details", {}, make("summary", {}, "Tests"), box("Tests", coloured(task.tests, language))));
   if (task.cases.length || task.casesLeftOut) parts.push(casesPart(task));
   return parts;
@@ -129,6 +130,7 @@ function picker(letters, model, position, answer) {
 }
 
 function answerParts(answer, task, language) {
+  if (answer.episode) return episodeParts(answer, task);
   const title = answer.form === "completion" ? "Answer (continues where the prompt ends)" : "Answer";
   return [facts(answer), ...verdictParts(answer, task), make("h4", {}, title), answerBox(answer, language)];
 }

@@ -1,0 +1,38 @@
+"""Words an agent's steps, tokens and endings, for the terminal and the HTML report."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from halo_forge.episode import Ending
+from halo_forge.errors import pluralise
+from halo_forge.result import Result
+
+ENDING_MEANINGS = {
+    Ending.FINISHED.value: "the model ended its work",
+    Ending.STEP_LIMIT.value: "it reached --max-steps",
+    Ending.CONTEXT_FULL.value: "the conversation filled the context",
+    Ending.FORMAT_ERRORS.value: "several replies in a row had no usable call",
+    Ending.COST_LIMIT.value: "it reached the cost limit",
+    Ending.FILTERED.value: "the server's content filter stopped it",
+}
+
+
+def effort_lines(result: Result) -> Iterator[str]:
+    """What the episodes of a result took, one line for steps and one for tokens; nothing without an agent."""
+    agent, tokens = result.agent, result.tokens
+    if agent is None:
+        return
+    errors = pluralise(agent.format_errors, "format error")
+    yield (
+        f"steps: a median of {agent.median_steps:g} an episode, at most {agent.max_steps}; "
+        f"{pluralise(agent.commands, 'command')}, {errors}"
+    )
+    if tokens.prompt and tokens.completion is not None:
+        episodes = agent.episodes + result.unscored  # the token counts include those without a verdict
+        cached = "" if tokens.cached is None else f" ({tokens.cached / tokens.prompt:.0%} from the cache)"
+        yield (
+            f"tokens an episode: {tokens.prompt / episodes:,.0f} in{cached}, {tokens.completion / episodes:,.0f} out; "
+            f"longest conversation {agent.max_context or 0:,}"
+        )
+    yield "a seed does not fix an agent's text: cached prompts and the output of commands vary"

@@ -1,0 +1,101 @@
+"""Converts stored episodes to the Agent Trajectory Interchange Format (ATIF), version 1.8. No file is written here.
+
+A command of the format ``text`` becomes a tool call too, so that viewers show both formats alike.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from halo_forge import __version__
+from halo_forge.episode import TOOL_ARGUMENT, TOOL_NAME, AgentFormat, Step
+from halo_forge.errors import ResultFileError, quote_path
+from halo_forge.models.messages import BASH
+from halo_forge.result import Result
+from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
+from halo_forge.types import JSONObject, Prices
+
+
+def episodes_of(result: Result) -> Iterator[JudgedSample]:
+    """The samples of an agent's result, read one by one.
+
+    Raises:
+        ResultFileError: the result is not an agent's, or its samples are missing.
+    """
+    samples = RunFiles.of(Path(result.path.removesuffix(".samples.jsonl"))).samples
+    if result.agent is None:
+        raise ResultFileError(
+            f"--atif: {quote_path(result.path)} has no episodes; name the result of a run with --agent"
+        )
+    if not samples.exists():
+        raise ResultFileError(f"--atif: the samples of {quote_path(result.path)} are not beside it; copy all its files")
+    judged = Scope(result.problems or {}, result.setting("samples")).of(read_samples_file(samples))
+    return (one for one in judged if one.sample.episode is not None)
+
+
+def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
+    """One episode of `result` as a trajectory. Its verdict, ending and patch are under ``extra``."""
+    sample, verdict, episode, cost = judged.sample, judged.verdict, judged.sample.episode, result.cost
+    assert episode is not None
+    prices = None if cost is None else Prices(cost.price_in, cost.price_out, cost.price_cached)
+    steps = [{"source": "system", "message": episode.system}, {"source": "user", "message": episode.task}]
+    steps += [_agent_step(step, number, prices) for number, step in enumerate(episode.steps, 1)]
+    agent = _known(
+        name="halo-forge",
+        version=result.setting("halo_forge") or __version__,
+        model_name=result.model,
+        tool_definitions=[BASH.as_dict()] if episode.format is AgentFormat.TOOLS else None,
+        extra=result.setting("sampling", "agent"),
+    )
+    return {
+        "schema_version": "ATIF-v1.8",
+        "session_id": f"{result.name}/{sample.problem_id}/{sample.index}",
+        "agent": agent,
+        "steps": [{"step_id": number, **step} for number, step in enumerate(steps, 1)],
+        "final_metrics": _known(
+            total_prompt_tokens=sample.prompt_tokens,
+            total_completion_tokens=sample.n_tokens,
+            total_cached_tokens=sample.cached_tokens,
+            total_cost_usd=prices and prices.cost(sample.prompt_tokens, sample.n_tokens, sample.cached_tokens),
+            total_steps=len(steps),
+        ),
+        "extra": {
+            "problem_id": sample.problem_id,
+            "index": sample.index,
+            "ending": episode.ending,
+            "outcome": verdict.outcome,
+            "reward": verdict.score,
+            "patch": sample.text,
+        },
+    }
+
+
+def _agent_step(step: Step, number: int, prices: Prices | None) -> JSONObject:
+    calls, results = [], []
+    for call in step.calls:
+        call_id = call.id or f"call_{number}"
+        calls.append({"tool_call_id": call_id, "function_name": TOOL_NAME, "arguments": {TOOL_ARGUMENT: call.command}})
+        if call.output is not None:
+            results.append({"source_call_id": call_id, "content": call.output, "extra": {"exit_code": call.exit_code}})
+    if step.format_error is not None:
+        results.append({"content": step.format_error, "extra": {"format_error": True}})
+    metrics = _known(
+        prompt_tokens=step.prompt_tokens,
+        completion_tokens=step.n_tokens,
+        cached_tokens=step.cached_tokens,
+        cost_usd=prices and prices.cost(step.prompt_tokens, step.n_tokens, step.cached_tokens),
+    )
+    return _known(
+        source="agent",
+        model_name=step.model,
+        message=step.text,
+        reasoning_content=step.reasoning,
+        tool_calls=calls or None,
+        observation={"results": results} if results else None,
+        metrics=metrics or None,
+    )
+
+
+def _known(**fields: object) -> JSONObject:
+    return {name: value for name, value in fields.items() if value is not None}
