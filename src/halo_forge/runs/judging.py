@@ -59,6 +59,7 @@ class Judging:
     sandbox: FairSandbox
     tools: dict[str, str]
     workers: int  # samples that are judged at the same time
+    local_verifier: Verifier  # that of this machine, even if `verifier` is a cluster
     cluster: ClusterVerifier | None = None  # the same object as `verifier`, if other machines judge
     protocol: HarnessProtocol | None = None  # another harness's rules for finding the program in an answer
 
@@ -142,7 +143,7 @@ def open_judging(
         if isinstance(verifier, AutoVerifier):
             instances, builds = verifier.projects.instances, settings.cluster is None
             problems, environments = prepare_instances(problems, instances, listener, workers=workers, builds=builds)
-        judging = Judging(problems, verifier, context, sandbox, tools | environments, workers, protocol=protocol)
+        judging = Judging(problems, verifier, context, sandbox, tools | environments, workers, verifier, protocol=protocol)
         if settings.cluster is None:
             yield judging
             return
