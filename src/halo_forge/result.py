@@ -159,6 +159,19 @@ class EndingCount(_ResultModel):
     passed: Count = 0
 
 
+class SweBenchCount(_ResultModel):
+    """The rate that SWE-bench's leaderboard would state. All other rates leave out what could not be judged."""
+
+    asked: Count = 0
+    """instances of the run, with or without a prediction and a verdict"""
+    resolved: Count = 0
+    """instances whose first sample passed"""
+    official_rate: Rate | None = None
+    """resolved / asked"""
+    official_images: bool = False
+    """whether the tests ran in the official docker images"""
+
+
 class AgentCount(_ResultModel):
     """Counts over the judged episodes of an agent."""
 
@@ -336,6 +349,8 @@ class Result(_ResultModel):
     """number of samples by outcome; definitions: docs/reference/verdicts.md"""
     agent: AgentCount | None = _omitted_if_none()
     """steps and endings, if the model worked as an agent"""
+    swe_bench: SweBenchCount | None = _omitted_if_none()
+    """the official rate, if the problems are instances of SWE-bench"""
     tokens: TokenCount = TokenCount()
     cost: Cost | None = None
     """null if no prices were given"""

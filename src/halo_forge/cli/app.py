@@ -75,6 +75,7 @@ app.add_typer(tools.data, name="data")
 app.add_typer(tools.models, name="models")
 app.add_typer(tools.verifiers, name="verifiers")
 add_command(app, "serve", serve.HELP, serve.ServeOptions, "serving:run_server")
+add_command(app, "cache", tools.CACHE_HELP, tools.CacheOptions, "cache:run_cache")
 add_command(app, "doctor", tools.DOCTOR_HELP, tools.DoctorOptions, "tools:run_doctor")
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from functools import cache
 
 from halo_forge.cli import NOT_DONE
@@ -12,10 +13,15 @@ from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.verbs.tools import PrepareOptions
 from halo_forge.dependencies import store
 from halo_forge.dependencies.store import Dependency
-from halo_forge.errors import Cancelled, ToolchainError, pluralise
-from halo_forge.problems import load_problems
+from halo_forge.dependencies.swe_bench import cache as instance_cache
+from halo_forge.errors import Cancelled, JudgeError, ToolchainError, pluralise
+from halo_forge.problems import ProblemSet, load_problems
+from halo_forge.report.progress import Display
+from halo_forge.runs.instances import prepare_instances
 from halo_forge.runs.spec import JudgingSettings
+from halo_forge.types import Problem
 from halo_forge.verifiers.opening import open_judge
+from halo_forge.verifiers.project.instance.verifier import InstanceVerifier
 from halo_forge.verifiers.registry import AutoVerifier
 
 
@@ -23,11 +29,15 @@ def prepare_set(options: PrepareOptions) -> int:
     """Prepare the dependencies of a set, with a line for each. Returns the exit status."""
     problem_set, settings = options.problem_set, JudgingSettings(**given(options, JudgingSettings.model_fields))
     with err().status(f"reading {problem_set}"):
-        problems = [problem for problem in load_problems(problem_set).problems if problem.project is not None]
+        loaded = load_problems(problem_set)
+    problems = [problem for problem in loaded.problems if problem.project is not None and problem.instance is None]
     outcomes: list[bool] = []
     with stoppable() as cancel, open_judge(settings.judge_config(), cancel) as opened:
         verifier = opened.verifier
         assert isinstance(verifier, AutoVerifier)
+        if options.fresh:
+            verifier.projects.instances.ignore_stored_checks()
+        outcomes += _prepare_instances(loaded, verifier.projects.instances, settings.worker_count)
         for language in sorted({problem.language for problem in problems}):
             try:
                 opened.prepare_once(language)
@@ -44,9 +54,32 @@ def prepare_set(options: PrepareOptions) -> int:
         note(f"{problem_set} needs nothing prepared")
     elif not all(outcomes):
         note(f"{outcomes.count(False)} of {len(outcomes)} failed, so the problems that need them can't be judged")
+    elif not problems:
+        note(f"{pluralise(len(outcomes), 'instance is', 'instances are')} ready, in {instance_cache.root()}")
     else:
         note(f"{pluralise(len(outcomes), 'dependency is', 'dependencies are')} ready, in {store.root()}")
     return 0 if all(outcomes) else NOT_DONE
+
+
+def _prepare_instances(loaded: ProblemSet, verifier: InstanceVerifier, workers: int) -> list[bool]:
+    """Install and check SWE-bench's instances, with a line for each. Returns which of them can be judged."""
+
+    def fault_of(problem: Problem) -> str | None:
+        assert problem.instance is not None
+        try:
+            if problem.fault is None:
+                verifier.checked(problem.instance)
+        except JudgeError as error:
+            return str(error).partition("\n")[0]
+        return problem.fault
+
+    marked, _ = prepare_instances(loaded, verifier, Display(err()), workers=workers)
+    problems, outcomes = [problem for problem in marked.problems if problem.instance is not None], []
+    with ThreadPoolExecutor(workers) as threads:
+        for problem, fault in zip(problems, threads.map(fault_of, problems), strict=True):
+            out().print(f"{problem.id}: {'ready' if fault is None else f'failed: {fault}'}", soft_wrap=True)
+            outcomes.append(fault is None)
+    return outcomes
 
 
 def _prepare(dependency: Dependency, cancel: threading.Event, *, fresh: bool) -> bool:

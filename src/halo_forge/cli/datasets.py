@@ -7,7 +7,7 @@ from collections import Counter
 
 from halo_forge.cli.terminal import out
 from halo_forge.errors import UserError
-from halo_forge.problems import load_problems, problem_set_names
+from halo_forge.problems import load_problems, problem_set_names, swe_bench
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
 from halo_forge.report.terminal import plain_table
@@ -43,6 +43,8 @@ def list_sets() -> None:
     out().print("\nFor training, from the hub too; NAME:test is the test split (docs/reference/datasets.md):\n")
     out().print(table, soft_wrap=True)
     out().print(f"\nFrom GitHub: {polyglot.NAME}[:LANGUAGE], Aider's exercises (docs/reference/polyglot.md).")
+    instances = " and ".join(f"{name} ({found.size})" for name, found in swe_bench.SETS.items())
+    out().print(f"Issues of real repositories: {instances} (docs/reference/swe-bench.md).")
     out().print(
         "\nOthers of the hub: OWNER/DATASET[:CONFIG][:SPLIT]. Your own: a .jsonl, .csv or .parquet file, one problem a "
         "line (docs/reference/formats.md)."
@@ -79,7 +81,11 @@ def show_problem(problem_set: str, problem_id: str) -> None:
     for role, checker in (("checker", problem.checker), ("interactor", problem.interactor)):
         if checker is not None:
             parts[f"{role} ({checker.convention.value})"] = checker.files.get(checker.main)
-    if (project := problem.project) is not None:
+    if (instance := problem.instance) is not None:
+        parts |= {"commit": f"{instance.repository} {instance.commit}", "test patch": instance.test_patch or None}
+        parts["tests that have to be fixed"] = "\n".join(instance.fail_to_pass)
+        parts["tests that have to keep passing"] = "\n".join(instance.pass_to_pass) or None
+    elif (project := problem.project) is not None:
         parts |= {"files": "\n".join(project.paths()), "build": project.build, "test": project.test or None}
         parts["expected tests"] = "\n".join(project.expected_tests) or "those that the reference passes"
     for number, case in enumerate(problem.cases, 1):

@@ -176,6 +176,8 @@ def _as_json(problem: Problem) -> JSONObject:
 def _with_own_limits(problem: Problem, limits: Limits) -> Problem:
     """The problem with the run's limits where it has none, because a server does not know the run."""
     own = problem.limits
+    if problem.instance is not None:  # its limits follow from its gold patch
+        return problem
     if problem.project is not None:
         limits = project_limits(limits)
     return replace(

@@ -339,13 +339,14 @@ class StoredProblem:
 def to_stored(problem: Problem) -> JSONObject:
     """The JSON object that a run stores for `problem`."""
     cases = list(_first_cases(problem))
+    tests = problem.tests if problem.instance is None else problem.instance.test_patch or None
     fields: JSONObject = {
         "id": problem.id,
         "prompt": truncate(problem.prompt, _MAX_TEXT_CHARS),
         "language": problem.language.value,
         "category": problem.category,
         "difficulty": problem.difficulty,
-        "tests": None if problem.tests is None else truncate(problem.tests, _MAX_TEXT_CHARS),
+        "tests": None if tests is None else truncate(tests, _MAX_TEXT_CHARS),
         "cases": cases,
         "cases_left_out": len(problem.cases) - len(cases),
     }

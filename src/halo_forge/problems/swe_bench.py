@@ -28,7 +28,7 @@ class NamedSet(NamedTuple):
     """A data set in SWE-bench's repository."""
 
     path: str
-    count: int
+    size: int  # instances
 
 
 SETS = {

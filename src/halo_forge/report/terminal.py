@@ -127,6 +127,9 @@ def _rates(result: Result) -> Table:
         metric = Metric.parse(name)
         table.add_row(*_rate(name, metric.k, rates[name], metric.meaning.format(right=right)))
     table.add_row("solved", f"{result.solved} of {result.total}", "", "problems with at least one sample that passed")
+    if (official := result.swe_bench) is not None and official.official_rate is not None:
+        of_all = f"{official.resolved} resolved of all {pluralise(official.asked, 'instance')}, judged or not"
+        table.add_row("official rate", f"{official.official_rate:.1%}", "", of_all)
     return table
 
 

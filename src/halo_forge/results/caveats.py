@@ -158,6 +158,15 @@ def _idle_tests(run: _JudgedRun) -> Iterator[Caveat]:
         yield run.on_problems("idle_tests", idle, what, "write it as: assert f(1) == 2, 'message'")
 
 
+def _not_official_images(run: _JudgedRun) -> Iterator[Caveat]:
+    if (official := run.result.swe_bench) is not None:
+        what = (
+            "the tests did not run in SWE-bench's official images; its official rate, which counts every instance "
+            f"without a verdict as a failure, is {official.resolved} of {official.asked}"
+        )
+        yield Caveat("not_official_images", what, "docs/reference/swe-bench.md lists the differences", official.asked)
+
+
 def _in_process(run: _JudgedRun) -> Iterator[Caveat]:
     if shared := [problem for problem in run.problems if problem.shares_process]:
         what = (
@@ -361,6 +370,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _several_models,
     _no_tests,
     _idle_tests,
+    _not_official_images,
     _in_process,
     _needs_one_process,
     _prompt_too_long,

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from halo_forge._util.files import Source, open_file, read_text, stem
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.result import Result
+from halo_forge.results import swe_bench
 from halo_forge.results.raft_run import is_summary
 from halo_forge.results.result_file import (
     is_comparison,
@@ -56,6 +57,9 @@ def load_results(sources: Sequence[ResultSource]) -> LoadedResults:
             loaded.results.append(source)
             continue
         path, before = os.fspath(source), len(loaded.results)
+        if os.path.isdir(path) and (published := swe_bench.read_logs(path)) is not None:
+            loaded.results.append(published)
+            continue
         for file in _folder(path) if os.path.isdir(path) else [path]:
             if (real := os.path.realpath(file)) not in seen:
                 seen.add(real)
@@ -64,7 +68,7 @@ def load_results(sources: Sequence[ResultSource]) -> LoadedResults:
         # the answer of a gate.
         if [result.setting("looks", "role") for result in loaded.results[before:]] == ["candidate", "baseline"]:
             loaded.results[before:] = reversed(loaded.results[before:])
-    return LoadedResults(with_names(loaded.results), loaded.notes)
+    return LoadedResults(with_names(swe_bench.matched(loaded.results, loaded.notes)), loaded.notes)
 
 
 def _load(path: str, loaded: LoadedResults) -> None:
@@ -83,6 +87,8 @@ def _load(path: str, loaded: LoadedResults) -> None:
         loaded.notes.append(f"{quote_path(path)} is an earlier comparison, not a result; skipped")
     elif is_summary(data):
         loaded.notes.append(f"{quote_path(path)} is the summary of a RAFT run, not a result; skipped")
+    elif swe_bench.is_report(data):
+        loaded.results.append(swe_bench.read_report(data, source))
     else:
         loaded.results.append(read_result(data, source))
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from halo_forge.hardware.figures import summarize_hardware
@@ -17,6 +17,7 @@ from halo_forge.result import (
     ProblemCount,
     Result,
     SampleCount,
+    SweBenchCount,
     Timing,
     TokenCount,
 )
@@ -167,6 +168,7 @@ def summarize(
         missing=wanted - totals.outcomes.total(),
         outcomes={outcome.value: totals.outcomes[outcome] for outcome in Outcome if totals.outcomes[outcome]},
         agent=episodes.count(),
+        swe_bench=_official_rate(problems.problems, tallies),
         tokens=tokens,
         cost=None if prices is None else cost_of(tokens, solved, prices),
         hardware=summarize_hardware(measured, spans, tokens=tokens.completion, solved=solved, notes=notes),
@@ -191,6 +193,12 @@ def summarize(
     )
     caveats = find_caveats(result, problems, symptoms)
     return result.model_copy(update={"caveats": caveats, "warnings": tuple(map(str, caveats))})
+
+
+def _official_rate(problems: Sequence[Problem], tallies: Mapping[str, _Tally]) -> SweBenchCount | None:
+    asked = [tallies[problem.id] for problem in problems if problem.instance is not None]
+    resolved = sum(tally.first_passed for tally in asked)
+    return SweBenchCount(asked=len(asked), resolved=resolved, official_rate=resolved / len(asked)) if asked else None
 
 
 def judged_by(problems: Sequence[Problem]) -> str:

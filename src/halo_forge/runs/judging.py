@@ -139,11 +139,14 @@ def open_judging(
         problems = mark_unavailable(as_judged(problems, settings.verifier, listener))
         tools |= dependency_versions(verifier, problems, listener)
         special_judge.prepare(problems.problems)
-        workers, environments = settings.worker_count, {}
+        workers = settings.worker_count
+        environments: dict[str, str] = {}
         if isinstance(verifier, AutoVerifier):
             instances, builds = verifier.projects.instances, settings.cluster is None
             problems, environments = prepare_instances(problems, instances, listener, workers=workers, builds=builds)
-        judging = Judging(problems, verifier, context, sandbox, tools | environments, workers, verifier, protocol=protocol)
+        judging = Judging(
+            problems, verifier, context, sandbox, tools | environments, workers, verifier, protocol=protocol
+        )
         if settings.cluster is None:
             yield judging
             return

@@ -341,7 +341,7 @@ class RunSpec(RunSettings):
     def for_problems(self, problems: Sequence[Problem]) -> RunSpec:
         """The spec with the defaults that depend on the problems: a model works on SWE-bench as an agent."""
         is_scripted = str(self.model).startswith("scripted:")  # a file of answers holds no conversation
-        if self.agent is None and not is_scripted and any(map(_is_instance, problems)):
+        if self.agent is None and not is_scripted and any(problem.instance for problem in problems):
             return RunSpec(**{**dict(self), "agent": True})
         return self
 
@@ -350,7 +350,3 @@ class RunSpec(RunSettings):
         """The files that the run may read."""
         named = (self.prompts, self.only, self.few_shot, self.agent_config, self.model, self.samples_file)
         return [name for name in named if isinstance(name, str)]
-
-
-def _is_instance(problem: Problem) -> bool:
-    return getattr(problem.project, "instance", None) is not None

@@ -23,6 +23,7 @@ from halo_forge.sandbox.workspace.shell import PROGRAMS
 from halo_forge.types import CommandResult, KilledBy, Problem
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.project.git_patches import file_content, make_patch
+from halo_forge.verifiers.project.instance.workspace import final_patch, open_workspace
 from halo_forge.verifiers.registry import AutoVerifier
 from halo_forge.verifiers.repository.jobs import with_visible_files
 from halo_forge.verifiers.repository.originals import Originals
@@ -100,6 +101,8 @@ class AgentWorkspaces:
 
     def task(self, problem: Problem) -> str:
         project, blank = _project(problem), problem.blank
+        if problem.instance is not None:
+            return problem.prompt
         if blank is not None:
             return (
                 f"{problem.prompt.rpartition(_ANSWER_FORMAT)[0] or problem.prompt}\n\n"
@@ -112,6 +115,11 @@ class AgentWorkspaces:
     @contextlib.contextmanager
     def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> Iterator[AgentShell]:
         project = _project(problem)
+        if problem.instance is not None:
+            prepared, _ = self._verifier.projects.instances.checked(problem.instance)  # before the model is paid for
+            with open_workspace(prepared) as workspace:
+                yield AgentShell(workspace, env, cpu_s, partial(final_patch, prepared, workspace))
+            return
         if problem.blank is None:
             surroundings = self._of_project(problem)
         else:

@@ -162,6 +162,27 @@ List every verifier, its languages, and whether it works here.
 Each is tried on a small program.
 """
 
+CACHE_HELP = """\
+Show what halo-forge's cache holds, and free it.
+
+What a running halo-forge uses is not removed. Models and data sets of the Hugging Face hub are in the hub's own cache.
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class CacheOptions(Options):
+    """The options of ``cache``."""
+
+    clear: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--clear",
+            metavar="PART",
+            help="Remove a part, such as swe-bench; repeatable. 'all' is every part except unpacked and datasets.",
+        ),
+    ] = None
+
+
 DOCTOR_HELP = """\
 Say what works on this machine, and what to install.
 

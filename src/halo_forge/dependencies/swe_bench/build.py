@@ -26,9 +26,7 @@ from halo_forge.dependencies.swe_bench.environments import LAYER_VARIABLE, LEFT_
 from halo_forge.dependencies.swe_bench.recipes import Pin, Pins, package_name
 from halo_forge.errors import last_line
 
-_PASSING_FAULT = re.compile(
-    rb"Retrying \(|ConnectionError|ReadTimeout|HTTP error 5|Could not fetch URL|No space left"
-)
+_PASSING_FAULT = re.compile(rb"Retrying \(|ConnectionError|ReadTimeout|HTTP error 5|Could not fetch URL|No space left")
 # Tools such as tox start this Python without the instance's virtual environment, and so without its package.
 _LAYER_HOOK = (
     "import os, site; site.addsitedir(os.environ.get({variable!r}, '/tmp/env') + '/lib/python{minor}/site-packages')\n"

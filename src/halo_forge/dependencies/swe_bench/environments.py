@@ -27,7 +27,7 @@ LEFT_OUT_FILE = "left-out.json"
 _FORMAT = 1  # increase it when `build` makes something else of the same pins
 _FROZEN = datetime(2025, 4, 1, tzinfo=UTC)  # SWE-bench's last images were built in March 2025
 # For the estimate before a build. Measured: Verified's environments of django, sphinx, sympy and xarray.
-_BASE_BYTES, _BYTES_PER_PACKAGE = 100e6, 4e6
+_BASE_BYTES, _BYTES_PER_PACKAGE = 20e6, 3e6
 _BASE_S, _S_PER_PACKAGE = 10.0, 0.4
 
 
@@ -87,14 +87,14 @@ class Environment:
         """The bytes and the seconds that building takes, roughly."""
         return _BASE_BYTES + _BYTES_PER_PACKAGE * self.packages, _BASE_S + _S_PER_PACKAGE * self.packages
 
-    def build(self, tick: Tick, *, fresh: bool = False) -> None:
+    def build(self, tick: Tick) -> None:
         """Build the environment unless it is built, and keep it in the cache while this process runs.
 
         Raises:
             DependencyError: its packages can't be had.
             UserError: the cache can't be written, or the extra ``swe-bench`` is not installed.
         """
-        cache.ensure(self.directory, lambda directory: self._fill(directory, tick), tick, fresh=fresh)
+        cache.ensure(self.directory, lambda directory: self._fill(directory, tick), tick)
         cache.hold(self.directory)
 
     def left_out(self) -> list[str]:

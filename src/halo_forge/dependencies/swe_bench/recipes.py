@@ -106,7 +106,8 @@ def read_pins(text: str, repository: str) -> Pins:
     python = next((pin["version"] for pin in of_conda if pin["name"] == "python"), None)
     if python is None:
         raise DependencyError("the environment has no Python; add a line such as '- python=3.11'")
-    conda, libraries = [], []
+    conda: list[Pin] = []
+    libraries: list[Pin] = []
     for pin in of_conda:
         if pin["name"] != "python" and package_name(pin["name"]) != own:
             is_python_package = pin["build"] is None or "py" in pin["build"]

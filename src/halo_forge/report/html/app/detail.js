@@ -131,7 +131,7 @@ function picker(letters, model, position, answer) {
 
 function answerParts(answer, task, language) {
   if (answer.episode) return episodeParts(answer, task);
-  const title = answer.form === "completion" ? "Answer (continues where the prompt ends)" : "Answer";
+  const title = { completion: "Answer (continues where the prompt ends)", patch: "Patch" }[answer.form] ?? "Answer";
   return [facts(answer), ...verdictParts(answer, task), make("h4", {}, title), answerBox(answer, language)];
 }
 
@@ -143,6 +143,7 @@ function verdictParts(answer, task) {
 }
 
 function answerBox(answer, language) {
+  if (answer.form === "patch") return patchBox(answer.text);
   const nodes = answerNodes(answer.text, language ?? "", answer.form === "completion");
   return nodes.length ? box("Answer", nodes, "code") : make("p", { class: "note" }, "The answer is empty.");
 }

@@ -10,6 +10,7 @@ import io
 import re
 import tarfile
 from collections.abc import Mapping, Set
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
 
@@ -18,12 +19,13 @@ from halo_forge.dependencies.swe_bench.clones import Clone, Tick
 from halo_forge.dependencies.swe_bench.environments import LAYER_VARIABLE, Environment
 from halo_forge.dependencies.swe_bench.recipes import Recipe
 from halo_forge.errors import JudgeError, last_line
+from halo_forge.project import Tree
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.sandbox.environment import PATH
 from halo_forge.types import Execution
 from halo_forge.verifiers.base import JudgeContext, failure
 from halo_forge.verifiers.project.instance import script
-from halo_forge.verifiers.python.interpreter import Interpreter
+from halo_forge.verifiers.repository.originals import Originals
 
 GIT, INSTALLED, BYTECODE = "git.tar", "installed.tar.gz", "bytecode.tar.gz"
 OFFICIAL_TIMEOUT_S = 1800.0
@@ -100,6 +102,7 @@ class Tools:
     read_only: tuple[Path, ...]
     env: Mapping[str, str]
     environment: Environment | None = None
+    hidden: tuple[Path, ...] = ()
 
     @classmethod
     def built(cls, context: JudgeContext, environment: Environment) -> Tools:
@@ -108,18 +111,29 @@ class Tools:
         return cls(context, (environment.directory, environment.site_packages), _ENV | env, environment)
 
     @classmethod
-    def given(cls, context: JudgeContext, python: Interpreter, tools: tuple[tuple[Path, ...], str]) -> Tools:
-        """The tools of ``--python``. Nothing can be installed there, so the tree is put first on the module path."""
-        read_only = tuple(dict.fromkeys([*python.read_only, *tools[0]]))
+    def given(cls, context: JudgeContext, clone: Clone, commit: str, tools: tuple[tuple[Path, ...], str]) -> Tools:
+        """The tools of ``--python``. Nothing can be installed there, so the tree is put first on the module path.
+
+        The environment's own copy of the repository is hidden, because it may have the fix.
+        """
+        python = context.python
+        assert python is not None
+        sources: dict[str, bytes] = {}
+        with suppress(DependencyError):  # it has no Python file
+            members = read_archive(clone.git("archive", "--format=tar", commit, "*.py"))
+            sources = {name: content for name, (_, content) in members.items()}
+        mounts = Originals(python, Tree(sources), (".", "src"), [clone.git_directory]).mounts()
+        read_only = tuple(dict.fromkeys([*mounts.read_only, *tools[0]]))
         env = {"PATH": f"{python.executable.parent}:{tools[1]}", "IMPORT_FROM_TREE": "1"}
-        return cls(context, read_only, _ENV | env)
+        return cls(context, read_only, _ENV | env, hidden=mounts.hidden)
 
     def run(
         self, shell: str, *arguments: str, files: Mapping[str, bytes], limits: ResourceLimits = LIMITS
     ) -> Execution:
         """Run a bash script. Its first argument is the path of the result."""
         argv = ("/bin/bash", "-c", shell, "bash", RESULT_PATH, *arguments)
-        return self.context.run(Command(argv, limits, files, wants_result=True, read_only=self.read_only, env=self.env))
+        command = Command(argv, limits, files, wants_result=True, env=self.env)
+        return self.context.run(replace(command, read_only=self.read_only, hidden=self.hidden))
 
 
 def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: Path, tick: Tick) -> None:

@@ -131,7 +131,7 @@ def read_log(instance: Instance, log: str) -> dict[str, Status]:
 
 def not_passed(instance: Instance, statuses: Mapping[str, Status]) -> list[TestResult]:
     """The expected tests that keep an instance from being resolved. A test that passed before may be skipped."""
-    allowed = [(name, (Status.PASSED,)) for name in instance.fail_to_pass]
+    allowed: list[tuple[str, tuple[Status, ...]]] = [(name, (Status.PASSED,)) for name in instance.fail_to_pass]
     allowed += [(name, (Status.PASSED, Status.SKIPPED)) for name in instance.pass_to_pass]
     return [TestResult(name, status) for name, good in allowed if (status := _status(name, statuses)) not in good]
 

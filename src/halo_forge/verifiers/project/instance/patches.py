@@ -149,7 +149,9 @@ def belonging_to_tests(instance: Instance, test_script: str, applied: Applied) -
     """The changed paths that are files of the tests, or that steer their runner. Those that gold changes are not."""
     of_gold = script.patched_paths([instance.gold])
     patched = script.patched_paths([instance.test_patch, test_script])
-    of_tests = patched | {name.partition("::")[0] for name in (*instance.fail_to_pass, *instance.pass_to_pass) if "::" in name}
+    of_tests = patched | {
+        name.partition("::")[0] for name in (*instance.fail_to_pass, *instance.pass_to_pass) if "::" in name
+    }
     words = {word.removeprefix("./") for word in re.findall(r"[\w./-]+", script.test_command(test_script))}
     of_tests |= words
     # A runner finds modules such as its settings in its own directory.

@@ -35,6 +35,7 @@ from halo_forge.verifiers.project.instance.patches import Changes
 from halo_forge.verifiers.project.reports import Status, TestResult
 
 _FORMAT = 1  # increase it when the stored archives or the check change
+_EMPTY = "the patch is empty"
 _CHECK = "check.json"
 _TIME_FACTOR, _SPARE_S = 10, 55.0  # an answer's CPU time: this multiple of gold's, plus these seconds and --time-limit
 _SHOWN_OUTPUT = 1500  # characters from the end of the log
@@ -103,15 +104,15 @@ class InstanceVerifier:
         self._installed_tools = tools
         self._locks = defaultdict[object, threading.Lock](threading.Lock)
         self._failed: dict[object, str] = {}  # so that a slow failure is not repeated for each sample
+        self._given: dict[str, Tools] = {}  # those of --python, by repository
+        self._checked_again: set[Instance] | None = None
 
     def verify(self, instance: Instance, sample: Sample) -> Verdict:
         """Apply the sample's patch to a fresh tree, run the tests, and return the verdict."""
         prepared, gold_s = self.checked(instance)
         builder = VerdictBuilder(sample)
         if not (patch := patches.patch_in(sample)).strip():
-            return builder.build(
-                Outcome.NO_CODE, compiled=False, detail="the patch is empty", errors="there is no patch"
-            )
+            return builder.build(Outcome.NO_CODE, compiled=False, detail=_EMPTY, errors=_EMPTY)
         try:
             applied = patches.apply(patch, prepared.git(), prepared.tools)
         except BadEdit as error:
@@ -157,12 +158,16 @@ class InstanceVerifier:
         """Whether cloning a repository has failed."""
         return repository in self._failed
 
-    def build(self, environment: Environment, *, fresh: bool = False) -> None:
+    def build(self, environment: Environment) -> None:
         """Build an environment, unless it is built or has failed before."""
         with self._once(environment):
-            environment.build(self.tick, fresh=fresh)
+            environment.build(self.tick)
 
-    def checked(self, instance: Instance, *, fresh: bool = False) -> tuple[Prepared, float]:
+    def ignore_stored_checks(self) -> None:
+        """From now on, install and check each instance again at its first use."""
+        self._checked_again = set()
+
+    def checked(self, instance: Instance) -> tuple[Prepared, float]:
         """An instance that is installed and can be trusted, and the CPU time of its tests with the gold patch.
 
         Raises:
@@ -170,8 +175,11 @@ class InstanceVerifier:
         """
         try:
             with self._once(instance):
-                prepared = self._prepared(instance)
+                prepared, again = self._prepared(instance), self._checked_again
+                fresh = again is not None and instance not in again
                 cache.ensure(prepared.directory, partial(self._install_and_check, prepared), self.tick, fresh=fresh)
+                if again is not None:
+                    again.add(instance)
         except UserError as error:
             raise JudgeError(str(error)) from error
         check = json.loads((prepared.directory / _CHECK).read_bytes())
@@ -195,7 +203,7 @@ class InstanceVerifier:
         recipe, python = self.recipe(instance), self._context.python
         if recipe.pins is None:
             assert python is not None
-            tools = Tools.given(self._context, python, self._installed_tools())
+            tools = self._given_tools(instance)
             packages: object = (python.executable, python.version, python.packages)
         else:
             self.build(environment := Environment(recipe.pins))
@@ -203,6 +211,14 @@ class InstanceVerifier:
         content = (instance, instance.gold, instance.test_patch, instance.pass_to_pass, instance.script, recipe)
         machine = (__version__, _FORMAT, self._context.sandbox.tier, self._context.limits.memory_mb, packages)
         return Prepared(instance, recipe, tools, cache.entry("instance", (content, machine)))
+
+    def _given_tools(self, instance: Instance) -> Tools:
+        clone = self.clone(instance)
+        with self._locks[instance.repository]:
+            if instance.repository not in self._given:
+                tools = Tools.given(self._context, clone, instance.commit, self._installed_tools())
+                self._given[instance.repository] = tools
+        return self._given[instance.repository]
 
     def _install_and_check(self, prepared: Prepared, directory: Path) -> None:
         instance = prepared.instance

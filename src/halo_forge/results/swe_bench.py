@@ -1,0 +1,154 @@
+"""SWE-bench's official files: writes a run's predictions and report, and reads published reports as results."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+
+from halo_forge._util.files import Source, open_file, read_text, stem
+from halo_forge.errors import ResultFileError, quote_path
+from halo_forge.result import ProblemCount, Result
+from halo_forge.results.result_file import parse_object
+from halo_forge.store import JudgedSample
+from halo_forge.types import JSONObject, Outcome
+
+PREDICTIONS, REPORT = "predictions.jsonl", "report.json"
+_KIND = "official_report"  # the key of `Result.run` that marks a result as a published report
+_LISTS_ALL, _LISTS_RESOLVED = "all instances", "resolved instances"
+_FAILED = ("submitted_ids", "completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
+_FAILED_ON_LEADERBOARD = ("generated", "no_generation", "no_logs")
+_GENERIC_NAMES = ("logs", "report", "results")  # a published run is named after the folder above these
+
+
+def official_files(asked: Sequence[str], judged: Iterable[JudgedSample], model: str) -> dict[str, bytes]:
+    """The predictions and the report of a run by their file names, as swebench 5 has them.
+
+    Both have one sample for each instance, the first. One that could not be judged is an error and an infrastructure
+    failure.
+    """
+    first: dict[str, JudgedSample] = {}
+    for one in judged:
+        known = first.get(one.sample.problem_id)
+        if known is None or one.sample.index < known.sample.index:
+            first[one.sample.problem_id] = one
+    answered = {name: first[name] for name in asked if name in first}
+
+    def having(*outcomes: Outcome) -> set[str]:
+        return {name for name, one in answered.items() if one.verdict.outcome in outcomes}
+
+    resolved, empty, errors = having(Outcome.ACCEPTED), having(Outcome.NO_CODE), having(Outcome.BAD_EDIT)
+    not_judged = having(Outcome.JUDGE_ERROR)
+    completed = answered.keys() - empty - errors - not_judged
+    groups = {
+        "submitted": set(answered),
+        "completed": completed,
+        "resolved": resolved,
+        "unresolved": completed - resolved,
+        "infra_failure": not_judged,
+        "ambiguous_failure": set(),
+        "empty_patch": empty,
+        "error": errors | not_judged,
+    }
+    report = {
+        "total_instances": len(asked),
+        **{f"{group}_instances": len(names) for group, names in groups.items()},
+        **{f"{group}_ids": sorted(names) for group, names in groups.items()},
+        "incomplete_ids": sorted(set(asked) - answered.keys()),
+        "failure_reasons": {name: answered[name].verdict.detail.partition("\n")[0] for name in sorted(not_judged)},
+        "schema_version": 2,
+    }
+    lines = (
+        json.dumps({"instance_id": name, "model_name_or_path": model, "model_patch": one.sample.text}) + "\n"
+        for name, one in answered.items()
+    )
+    return {PREDICTIONS: "".join(lines).encode(), REPORT: (json.dumps(report, indent=4) + "\n").encode()}
+
+
+def is_report(data: JSONObject) -> bool:
+    """Whether `data` is the official grader's report of a run, or the ``results.json`` of a leaderboard's entry."""
+    return "resolved_ids" in data or isinstance(data.get("resolved"), list)
+
+
+def read_report(data: JSONObject, source: Source) -> Result:
+    """The result that a report states. As in the official rate, an instance with an error has failed."""
+    lists_all = "resolved_ids" in data
+
+    def ids(key: str) -> list[str]:
+        names = data.get(key) or []
+        if not isinstance(names, list) or not all(isinstance(name, str) and name.isprintable() for name in names):
+            raise source.bad(f"'{key}' must be a list of instance ids; name the report as the grader wrote it")
+        return names
+
+    verdicts = {name: False for key in (_FAILED if lists_all else _FAILED_ON_LEADERBOARD) for name in ids(key)}
+    verdicts |= dict.fromkeys(ids("resolved_ids" if lists_all else "resolved"), True)
+    if not verdicts:
+        raise source.bad("the report names no instance; name another one")
+    return _result(source.name, verdicts, _LISTS_ALL if lists_all else _LISTS_RESOLVED)
+
+
+def read_logs(folder: str) -> Result | None:
+    """The result of a folder with the grader's ``INSTANCE/report.json`` files; ``None`` if it has none."""
+    verdicts = {}
+    for file in sorted(Path(folder).glob(f"*__*/{REPORT}")):
+        source = Source(str(file), ResultFileError)
+        with open_file(str(file), source) as stream:
+            data = parse_object(read_text(stream, source), source)
+        report = data.get(file.parent.name, data)
+        if not isinstance(report, dict) or not isinstance(report.get("resolved"), bool):
+            raise source.bad("'resolved' must be true or false; name the folder of the grader's logs")
+        verdicts[file.parent.name] = report["resolved"]
+    # The grader writes no report for an empty patch, or for one that can't be applied.
+    return _result(folder, verdicts, _LISTS_RESOLVED) if verdicts else None
+
+
+def matched(results: Sequence[Result], notes: list[str]) -> list[Result]:
+    """The results, with each published report narrowed to the instances that halo-forge's own results have judged.
+
+    Raises:
+        ResultFileError: a report has none of them.
+    """
+    own = [result.problems for result in results if _KIND not in result.run and result.problems]
+    judged = {name: count.category for problems in own for name, count in problems.items()}
+    listed = {name: None for result in results for name in result.problems or ()}
+    narrowed = []
+    for result in results:
+        if _KIND not in result.run:
+            narrowed.append(result)
+            continue
+        stated = {name: bool(count.c) for name, count in (result.problems or {}).items()}
+        asked, path = judged or listed, quote_path(result.path)
+        if not any("__" in name or name in stated for name in asked):
+            raise ResultFileError(f"{path} is a report of SWE-bench, and the other results are not; leave it out")
+        verdicts = {name: stated[name] for name in asked if name in stated}
+        if result.run[_KIND] == _LISTS_RESOLVED and (unlisted := [name for name in asked if name not in stated]):
+            notes.append(f"{path} does not list {len(unlisted)} of the instances, which count as not resolved")
+            verdicts |= dict.fromkeys(unlisted, False)
+        if not verdicts:
+            raise ResultFileError(f"{path} has none of the instances of the other results; name another report")
+        if others := len(stated.keys() - verdicts.keys()):
+            notes.append(f"{path}: {others} instances that the other results have not judged are left out")
+        narrowed.append(_result(result.path, verdicts, result.run[_KIND], asked))
+    return narrowed
+
+
+def _result(
+    path: str, verdicts: Mapping[str, bool], kind: str, categories: Mapping[str, str | None] | None = None
+) -> Result:
+    file = Path(os.path.abspath(path))
+    name = next((part for part in (stem(file.name), *reversed(file.parts[:-1])) if part not in _GENERIC_NAMES), path)
+    resolved = sum(verdicts.values())
+    return Result(
+        path=path,
+        name=path,
+        run={"model": {"name": name}, _KIND: kind},
+        pass_at_k={},
+        problems={
+            instance: ProblemCount(n=1, c=int(passed), category=(categories or {}).get(instance))
+            for instance, passed in verdicts.items()
+        },
+        total=len(verdicts),
+        passed=resolved,
+        solved=resolved,
+    )
