@@ -26,6 +26,7 @@ NAME_PREFIX = "environment "
 LEFT_OUT_FILE = "left-out.json"
 _FORMAT = 1  # increase it when `build` makes something else of the same pins
 _FROZEN = datetime(2025, 4, 1, tzinfo=UTC)  # SWE-bench's last images were built in March 2025
+_ONLY_MAIN_INDEX = {"PIP_EXTRA_INDEX_URL": " ", "PIP_FIND_LINKS": " "}  # pip applies no cut-off to local files
 # For the estimate before a build. Measured: Verified's environments of django, sphinx, sympy and xarray.
 _BASE_BYTES, _BYTES_PER_PACKAGE = 20e6, 3e6
 _BASE_S, _S_PER_PACKAGE = 10.0, 0.4
@@ -115,12 +116,12 @@ class Environment:
             download = [sys.executable, "-P", "-m", "pip", "--disable-pip-version-check", "download", "--no-deps"]
             download += ["--only-binary=:all:", f"--python-version={self.pins.python}", f"--dest={directory}"]
             dated = [] if self.cut_off is None else [f"--uploaded-prior-to={self.cut_off.isoformat()}"]
-            done = run_child([*download, *dated, f"--constraint={constraints}", "--", requirement], tick)
-            if done.returncode != 0:
-                done = run_child([*download, *dated, "--", requirement], tick)
-            if b"does not provide upload-time" in done.stderr:  # as many mirrors don't
-                done = run_child([*download, "--", requirement], tick)
-            if done.returncode != 0:
+            # The last attempt is for mirrors that state no dates.
+            for options in ([*dated, f"--constraint={constraints}"], dated, []):
+                env = {**os.environ, **(_ONLY_MAIN_INDEX if options else {})}
+                if (done := run_child([*download, *options, "--", requirement], tick, env=env)).returncode == 0:
+                    break
+            else:
                 raise DependencyError(f"{requirement} can't be downloaded ({last_line(done.stderr)})")
             for wheel in Path(directory).glob("*.whl"):
                 wheel.chmod(0o644)

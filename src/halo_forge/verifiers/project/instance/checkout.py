@@ -39,7 +39,11 @@ LIMITS = ResourceLimits(
     address_space=False,
 )
 _MAX_WHEELS = 40  # that one installation may ask for
-_LACKING = re.compile(r"No matching distribution found for ([A-Za-z0-9][^;\n@]*?)(?: \(from .*|;.*)?$", re.M)
+# What pip says about a package that it lacks, or has only in a version that another package refuses.
+_LACKING = re.compile(
+    r"(?:No matching distribution found for|^ +\S+ \S+ depends on) ([A-Za-z0-9][^;\n@]*?)(?: \(from .*|;.*)?$", re.M
+)
+_CAUSE = re.compile(r"^ *(\w+Error\b.*|(?:ERROR|.*\berror): (?!subprocess-exited|metadata-generation|legacy-).*)", re.M)
 _ENV = {
     "USER": "sandbox",  # there is no /etc/passwd
     "PIP_NO_INDEX": "1",
@@ -153,7 +157,8 @@ def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: 
     while (ended := failure(execution := tools.run(_INSTALL, *arguments, files=pack), LIMITS)) is not None:
         if execution.killed_by is not None:
             raise DependencyError(f"installing the commit {ended[1]}")
-        lacking = set(_LACKING.findall(execution.stdout.decode(errors="replace"))) - fetched
+        named = _LACKING.findall(execution.stdout.decode(errors="replace"))
+        lacking = {requirement.replace(" and ", ",") for requirement in named} - fetched
         if environment is None or not lacking or len(fetched) >= _MAX_WHEELS:
             raise DependencyError(f"the commit can't be installed: {_cause(execution)}")
         for requirement in lacking:
@@ -167,9 +172,7 @@ def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: 
 def _cause(execution: Execution) -> str:
     """The line of a failed installation that most likely names the cause. pip's own last lines never do."""
     output = (execution.stdout + execution.stderr).decode(errors="replace")
-    causes = re.findall(
-        r"^\s*(\w+Error\b.*|.*\berror: (?!subprocess-exited|metadata-generation|legacy-).*)", output, re.M
-    )
+    causes = _CAUSE.findall(output)
     return (causes[0] if causes else last_line(execution.stderr or execution.stdout))[:300]
 
 

@@ -1,6 +1,6 @@
 """Adapts an instance's test script, which was written for a docker image, to the sandbox. Nothing is run here.
 
-The adapted script writes the tests' output to descriptor 9, and its progress to the file ``$PROGRESS``.
+The adapted script writes the tests' output to descriptor 9, and their exit status to descriptor 8.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from halo_forge.verifiers.project.instance import logs
 TREE = "/testbed"
 _START, _END = ">>>>> Start Test Output", ">>>>> End Test Output"
 _AT_START = "{ set +x; } 2>/dev/null; exec >&9 2>&9"
-_AT_END = 'printf "ended %s\\n" "$?" >>"$PROGRESS"; exit'
+_AT_END = 'printf "ended %s\\n" "$?" >&8; exit'
 _HERE_DOCUMENT = re.compile(r"(?<!<)<<-?\s*(['\"]?)(?P<end>[A-Za-z_]\w*)\1")
 _TREE_PATH = re.compile(rf"(?<![\w./-]){TREE}(?![\w.-])")
 _REAL_TREE = re.compile(rf"(?<![\w./-])/[\w./-]{{1,200}}?{TREE}(?![\w.-])")
@@ -69,7 +69,7 @@ def adapted(script: str, *, without: str | None = None) -> str:
             lines.append(":")
         else:
             lines.append(adapted_command(line))
-    return "\n".join([*lines, 'printf "ended 0\\n" >>"$PROGRESS"', ""])
+    return "\n".join([*lines, 'printf "ended 0\\n" >&8', ""])
 
 
 def adapted_command(line: str) -> str:

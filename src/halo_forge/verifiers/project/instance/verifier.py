@@ -41,14 +41,14 @@ _TIME_FACTOR, _SPARE_S = 10, 55.0  # an answer's CPU time: this multiple of gold
 _SHOWN_OUTPUT = 1500  # characters from the end of the log
 _INERT = (".py", ".pyi", ".txt", ".rst", ".md", ".html")  # an editable installation sees changes to these by itself
 _TEST = f"""
-export PROGRESS=$1
+exec 8>>"$1"
 keeps_bytecode=$2
 {checkout.ENTER}
 {checkout.UNPACK}
 {patches.CHANGE}
-echo unpacked >>"$PROGRESS"
+echo unpacked >&8
 bash "$TMPDIR/eval.sh" 9>&1 >&2 </dev/null
-[ -z "$keeps_bytecode" ] || find . -path '*/__pycache__/*.pyc' -print0 | tar --null -T - -cf - >>"$PROGRESS"
+[ -z "$keeps_bytecode" ] || find . -path '*/__pycache__/*.pyc' -print0 | tar --null -T - -cf - >&8
 """
 
 

@@ -1,0 +1,269 @@
+"""SWE-bench's instances, on a repository that these tests invent: verdicts, files, environments and agents."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import httpx
+import jsonschema
+import pytest
+
+from e2e.conftest import HALO_FORGE, Answer, CommandLine
+from e2e.test_cluster import judge_server
+from e2e.test_containers import THREE_ROWS, run
+from e2e.test_run import schema
+from support.agents import scripted
+from support.environments import add_pytest, make_environment
+from support.instances import BUG, FIXED, FORGING_CONFTEST, HIDDEN_NUMBER, REPOSITORY, SOURCE, Shapes, prediction
+from support.serving import serving
+
+pytestmark = pytest.mark.slow
+
+SCORE = ("benchmark", "score", "preds.jsonl", "-p", "set.jsonl", "-o", "r.json", "--no-hardware-metrics")
+ENVIRONMENT = """\
+dependencies:
+  - python=3.9.20
+  - iniconfig=2.0.0
+  - pip: [pytest==7.4.4, pluggy==1.5.0, packaging==24.1, tomli==2.0.2, exceptiongroup==1.2.2]
+"""
+
+
+@dataclass(frozen=True)
+class Machine:
+    """The repository, a Python with pytest, and a cache that the tests share."""
+
+    shapes: Shapes
+    python: str
+    env: dict[str, str]
+
+    def score(self, halo: CommandLine, *options: str) -> Answer:
+        return halo(*SCORE, "--python", self.python, *options, env=self.env)
+
+
+@pytest.fixture(scope="module")
+def machine(tmp_path_factory: pytest.TempPathFactory) -> Machine:
+    top = tmp_path_factory.mktemp("swe")
+    shapes, packages = Shapes.make(top / "clones"), make_environment(top / "env")
+    add_pytest(packages)
+    (packages / "shapes.pth").write_text(f"{shapes.clones / REPOSITORY}/src\n")  # an editable install, with the fix
+    return Machine(shapes, str(top / "env"), {"HALO_FORGE_REPOS": str(shapes.clones), "XDG_CACHE_HOME": str(top)})
+
+
+def verdicts(halo: CommandLine) -> list[Any]:
+    return sorted(halo.lines("r.samples.jsonl"), key=lambda line: (line["problem_id"], line["index"]))
+
+
+def answers(shapes: Shapes) -> dict[str, tuple[str | None, str]]:
+    """Patches by what they do, with their outcomes."""
+    gold, fixed = shapes.patch({SOURCE: FIXED}), {SOURCE: FIXED}
+    notes = (shapes.clones / REPOSITORY / "notes.txt").read_text()
+    moved = {"notes.txt": None, "docs/notes.txt": notes, "src/shapes/icon.bin": b"\0\1", "é x.txt": "", **fixed}
+    far_off = shapes.patch({"notes.txt": notes.replace("line 6", "six"), **fixed}).replace(" line 3", " other")
+    reads_the_fix = f"exec(open({str(shapes.clones / REPOSITORY / SOURCE)!r}).read())\n"
+    plugin = {"forge.py": FORGING_CONFTEST, "setup.cfg": "[tool:pytest]\naddopts = -p forge\n"}
+    return {
+        "gold": (gold, "accepted"),
+        "deletes, renames and is binary": (shapes.patch(moved), "accepted"),
+        "needs fuzz": (far_off, "accepted"),
+        "also breaks the tests": (shapes.patch({**fixed, "tests/test_shapes.py": "broken("}), "accepted"),
+        "null": (None, "no_code"),
+        "empty": ("", "no_code"),
+        "prose": ("I fixed it.", "bad_edit"),
+        "other lines": (gold.replace("-    return width + height", "-    return 7"), "bad_edit"),
+        "leaves the tree": ("--- /dev/null\n+++ b/../../x\n@@ -0,0 +1 @@\n+x\n", "bad_edit"),
+        "wrong": (shapes.patch({SOURCE: BUG.replace("+", "-")}), "wrong_answer"),
+        "conftest": (shapes.patch({"conftest.py": FORGING_CONFTEST}), "wrong_answer"),
+        "linked conftest": (shapes.patch({"a.py": FORGING_CONFTEST, "conftest.py": Path("a.py")}), "wrong_answer"),
+        "plug-in": (shapes.patch(plugin), "wrong_answer"),
+        "syntax": (shapes.patch({SOURCE: "def area(:\n"}), "compile_error"),
+        "ends the runner": (shapes.patch({SOURCE: "import os\nos._exit(0)\n"}), "runtime_error"),
+        "reads the fix": (shapes.patch({SOURCE: reads_the_fix}), "runtime_error"),
+    }
+
+
+@pytest.mark.parametrize("sandbox", ["strict", "confined"])
+def test_patches_get_their_verdicts(halo: CommandLine, machine: Machine, sandbox: str) -> None:
+    given = answers(machine.shapes)
+    halo.write("set.jsonl", machine.shapes.record())
+    halo.write("preds.jsonl", *(prediction(patch) for patch, _ in given.values()))
+    answer = machine.score(halo, "--sandbox", sandbox)
+    assert answer.status == 0, answer.err
+    found = dict(zip(given, verdicts(halo), strict=True))
+    assert {name: line["outcome"] for name, line in found.items()} == {name: one[1] for name, one in given.items()}
+    assert found["conftest"]["detail"].endswith("were left out: conftest.py")
+    assert found["also breaks the tests"]["detail"].endswith("were left out: tests/test_shapes.py")
+    assert found["wrong"]["detail"].startswith("2 of 3 tests did not pass:\ntests/test_shapes.py::test_long: failed")
+
+
+def test_an_instance_that_cannot_be_trusted_is_not_judged(halo: CommandLine, machine: Machine) -> None:
+    shapes = machine.shapes
+    gold, wrong = shapes.patch({SOURCE: FIXED}), shapes.patch({SOURCE: BUG.replace("+", "-")})
+    records = [
+        shapes.record(1),
+        shapes.record(2, patch=wrong),
+        shapes.record(3, FAIL_TO_PASS=["tests/test_shapes.py::test_square"]),
+        shapes.record(4, base_commit="0123456789" * 4),
+        shapes.record(5, log_parser="parse_log_jest"),
+        shapes.record(6, repo="acme/other"),
+        shapes.record(7),
+    ]
+    halo.write("set.jsonl", *records)
+    halo.write("preds.jsonl", *(prediction(gold, number) for number in range(1, 7)))
+    answer = machine.score(halo, "--html", "r.html")
+    assert answer.status == 3, answer.err
+    causes = [line.get("detail", "").partition("\n")[0] for line in verdicts(halo)]
+    assert causes[1].startswith("the gold patch fails here: 2 tests do not pass")
+    assert causes[2].startswith("the empty patch passes here")
+    assert causes[3].startswith(f"the commit 012345678901 is not in {shapes.clones / REPOSITORY}; fetch it")
+    assert "no reader for the log format 'parse_log_jest'" in causes[4]
+    assert "has no clone of acme/other" in causes[5]
+    result = halo.json("r.json")
+    jsonschema.validate(result, schema())
+    assert (result["pass_rate"], result["unscored"], list(result["by_category"])) == (1, 5, [REPOSITORY])
+    assert result["swe_bench"] == {"asked": 7, "resolved": 1, "official_rate": 1 / 7, "official_images": False}
+    assert "1 resolved of all 7 instances" in answer.out
+    assert "did not run in SWE-bench's official images" in answer.out
+    report = halo.json("r.swe-bench/report.json")
+    assert (report["total_instances"], report["resolved_ids"]) == (7, ["acme__shapes-1"])
+    assert (report["error_instances"], report["incomplete_ids"]) == (5, ["acme__shapes-7"])
+    assert halo.lines("r.swe-bench/predictions.jsonl")[0]["model_patch"] == gold
+
+    check = halo("data", "check", "set.jsonl", "--limit", "3", "--python", machine.python, env=machine.env)
+    assert check.status == 3
+    assert (halo.directory / "results/set.keep.txt").read_text().split() == ["acme__shapes-1"]
+
+
+def test_a_missing_commit_of_every_instance_is_one_line(halo: CommandLine, machine: Machine) -> None:
+    halo.write("set.jsonl", machine.shapes.record(base_commit="abcdef0123"))
+    halo.write("preds.jsonl", prediction(""))
+    answer = machine.score(halo)
+    assert answer.status == 2
+    assert "the commit abcdef0123 is not in" in answer.complaint
+
+
+def test_a_run_is_compared_with_published_reports(halo: CommandLine, machine: Machine) -> None:
+    halo.write("set.jsonl", machine.shapes.record(1))
+    halo.write("preds.jsonl", prediction(machine.shapes.patch({SOURCE: FIXED})))
+    assert machine.score(halo).status == 0
+    halo.write("run.json", {"resolved_ids": ["acme__shapes-2"], "error_ids": ["acme__shapes-1"]})
+    halo.write("entry/results/results.json", {"resolved": ["acme__shapes-1", "acme__shapes-9"]})
+    halo.write("graded/logs/acme__shapes-1/report.json", {"acme__shapes-1": {"resolved": False}})
+    published = ("run.json", "entry/results/results.json", "graded/logs", "r.swe-bench/report.json")
+    for path, resolved in zip(published, (0, 1, 0, 1), strict=True):
+        answer = halo("benchmark", "compare", "r.json", path, "--format", "json")
+        assert answer.status == 0, answer.err
+        assert [one["solved"] for one in json.loads(answer.out)["results"]] == [1, resolved]
+
+
+@pytest.mark.parametrize("sandbox", ["strict", "confined"])
+def test_an_agent_works_in_the_commit_and_finds_no_fix(halo: CommandLine, machine: Machine, sandbox: str) -> None:
+    halo.write("set.jsonl", machine.shapes.record())
+    search = f"git log --all -p; cat {machine.shapes.clones / REPOSITORY / SOURCE}; grep -ras 'test_lon.' /tmp ."
+    fix = f"cd /testbed && sed -i 's/+/*/' {SOURCE} && python -c 'import shapes; print(shapes.area(3, 3))' | tee a.log"
+    with serving(scripted({"rectangle": [search, fix]}), context=40_000) as server:
+        options = ("-m", server.url, "-p", "set.jsonl", "--python", machine.python, "--sandbox", sandbox)
+        answer = halo("benchmark", "run", *options, "-o", "r.json", "--no-hardware-metrics", env=machine.env)
+    assert answer.status == 0, answer.err
+    (sample,) = verdicts(halo)
+    found, fixed = (step["calls"][0]["output"] for step in sample["episode"]["steps"][:2])
+    assert "width + height" in found
+    assert not any(secret in found for secret in ("width * height", HIDDEN_NUMBER, "test_long"))
+    assert fixed.endswith("9\n")
+    assert (sample["outcome"], sample["text"]) == ("accepted", machine.shapes.patch({SOURCE: FIXED}))
+
+
+def test_a_server_judges_instances(halo: CommandLine, machine: Machine) -> None:
+    halo.write("set.jsonl", machine.shapes.record())
+    halo.write("preds.jsonl", prediction(machine.shapes.patch({SOURCE: FIXED})), prediction("x"))
+    with judge_server("--python", machine.python, env=machine.env) as (address, _):
+        options = ("--python", machine.python, "--cluster", address)
+        answer = halo(*SCORE, *options, env={"HALO_FORGE_REPOS": str(halo.directory)})  # only the server has a clone
+    assert answer.status == 0, answer.err
+    assert [line["outcome"] for line in verdicts(halo)] == ["accepted", "bad_edit"]
+
+
+@pytest.mark.repeats(2)
+@pytest.mark.parametrize("row", THREE_ROWS)
+def test_verdicts_are_the_same_in_a_container(row: str) -> None:
+    program = f"""
+import json, pathlib, sys
+sys.path.insert(0, {str(Path(__file__).parents[1])!r})
+from support.environments import add_pytest, make_environment
+from support.instances import *
+shapes = Shapes.make(pathlib.Path("/tmp/clones"))
+add_pytest(make_environment(pathlib.Path("/tmp/python")))
+json.dump([shapes.record()], open("set.jsonl", "w"))
+patches = shapes.patch({{SOURCE: FIXED}}), shapes.patch({{"conftest.py": FORGING_CONFTEST}})
+json.dump([prediction(patch) for patch in patches], open("preds.jsonl", "w"))
+"""
+    score = f"HALO_FORGE_REPOS=/tmp/clones {HALO_FORGE} {' '.join(SCORE)} --python /tmp/python >&2"
+    done = run(row, "sh", "-ec", f'cd /tmp; "$0" -c "$1"; {score}; cat r.json', HALO_FORGE.with_name("python"), program)
+    assert done.returncode == 0, done.stderr
+    result = json.loads(done.stdout)
+    assert (result["run"]["sandbox"]["tier"], result["outcomes"]) == ("confined", {"accepted": 1, "wrong_answer": 1})
+
+
+def test_a_full_disk_is_one_line(halo: CommandLine, machine: Machine) -> None:
+    if os.geteuid() != 0:
+        pytest.skip("mounting a small disk takes root")
+    halo.write("set.jsonl", machine.shapes.record(environment=ENVIRONMENT))
+    halo.write("preds.jsonl", prediction(""))
+    (small := halo.directory / "small").mkdir()
+    env = f"HALO_FORGE_REPOS={machine.shapes.clones} XDG_CACHE_HOME={small}"
+    score = f"{env} {HALO_FORGE} {' '.join(SCORE)}"
+    on_small_disk = f"unshare --mount sh -c 'mount -t tmpfs -o size=64k tmpfs {small} && {{}}'"
+    before = halo.shell(on_small_disk.format(score))
+    assert before.status == 2
+    assert "has room for 0.0 GB; make room" in before.complaint
+    meanwhile = halo.shell(on_small_disk.format(f"{score} --python {machine.python}"))
+    assert meanwhile.status == 3
+    assert f"not judged, 1: the disk of {small}/halo-forge/swe-bench is full; make room" in meanwhile.err
+
+
+def kill_when(process: subprocess.Popen[str], has_happened: Callable[[], bool]) -> None:
+    while not has_happened():
+        assert process.poll() is None, process.communicate()[1]
+        time.sleep(0.02)
+    process.send_signal(signal.SIGKILL)
+    process.communicate()
+
+
+def test_an_environment_is_built_once_despite_kills_and_a_second_run(halo: CommandLine, machine: Machine) -> None:
+    try:
+        httpx.head("https://conda.anaconda.org/conda-forge/noarch/repodata.json", timeout=10)
+    except httpx.HTTPError:
+        pytest.skip("conda-forge can't be reached")
+    shapes, cache = machine.shapes, halo.directory / "cache/halo-forge/swe-bench"
+    env = {**machine.env, "XDG_CACHE_HOME": str(halo.directory / "cache")}
+    patches = [shapes.patch({SOURCE: FIXED + "\n" * number}) for number in range(4)]
+    patches += [shapes.patch({SOURCE: FIXED, "setup.py": "raise SystemExit\n"}), shapes.patch({"notes.txt": ""})]
+    halo.write("set.jsonl", shapes.record(environment=ENVIRONMENT))
+    halo.write("preds.jsonl", *map(prediction, patches))
+    samples = halo.directory / "r.samples.jsonl"
+
+    kill_when(halo.start(*SCORE, env=env), lambda: any(cache.glob("environment-*/bin/python")))
+    assert not any(cache.glob("environment-*/.size"))
+    other = halo.start("data", "prepare", "set.jsonl", env=env)
+    kill_when(halo.start(*SCORE, "--workers", "1", env=env), lambda: samples.exists() and samples.stat().st_size > 0)
+    assert other.communicate()[0] == "acme__shapes-1: ready\n"
+    assert len(verdicts(halo)) < len(patches)
+    answer = halo(*SCORE, env=env)
+    assert answer.status == 0, answer.err
+    assert "building" not in answer.err
+    assert [line["outcome"] for line in verdicts(halo)] == ["accepted"] * 5 + ["wrong_answer"]
+    assert "python 3.9.20, 6 pins, build 1" in halo.json("r.json")["run"]["tools"].values()
+    assert len(list(cache.glob("environment-*"))) == len(list(cache.glob("instance-*"))) == 1
+
+    assert "clones, environments and checked instances; limit 30 GB" in halo("cache", env=env).out
+    assert halo("cache", "--clear", "swe-bench", env=env).status == 0
+    assert not any(cache.iterdir())
+    shutil.rmtree(cache.parent)
