@@ -161,7 +161,7 @@ def test_a_run_is_compared_with_published_reports(halo: CommandLine, machine: Ma
     for path, resolved in zip(published, (0, 1, 0, 1), strict=True):
         answer = halo("benchmark", "compare", "r.json", path, "--format", "json")
         assert answer.status == 0, answer.err
-        assert [one["solved"] for one in json.loads(answer.out)["results"]] == [1, resolved]
+        assert [one["solved"] for one in json.loads(answer.out)["models"]] == [1, resolved]
 
 
 @pytest.mark.parametrize("sandbox", ["strict", "confined"])
@@ -220,7 +220,7 @@ def test_a_full_disk_is_one_line(halo: CommandLine, machine: Machine) -> None:
     (small := halo.directory / "small").mkdir()
     env = f"HALO_FORGE_REPOS={machine.shapes.clones} XDG_CACHE_HOME={small}"
     score = f"{env} {HALO_FORGE} {' '.join(SCORE)}"
-    on_small_disk = f"unshare --mount sh -c 'mount -t tmpfs -o size=64k tmpfs {small} && {{}}'"
+    on_small_disk = f"unshare --mount sh -c 'mount -t tmpfs -o size=8k tmpfs {small} && {{}}'"
     before = halo.shell(on_small_disk.format(score))
     assert before.status == 2
     assert "has room for 0.0 GB; make room" in before.complaint

@@ -248,7 +248,7 @@ class InstanceVerifier:
             if gold.bytecode:
                 of_tests = script.patched_paths([instance.test_patch, prepared.script])
                 checkout.store_bytecode(gold.bytecode, {*changes, *of_tests}, prepared.directory)
-            gold_s = gold.execution.cpu_s
+            gold_s = _seconds(gold.execution)
             limits = replace(limits, cpu_s=min(limits.cpu_s, _TIME_FACTOR * gold_s + _SPARE_S))  # the bug may be a loop
         empty = _test(prepared, {}, limits)
         if _verdict(instance, empty, builder).passed:
@@ -257,7 +257,7 @@ class InstanceVerifier:
         if gold_s is None and (broken or not empty.statuses):
             why = f"{quote(broken[0].name)}: {broken[0].status}" if broken else messages.NO_TEST_REPORTED
             return f"the record has no gold patch, and its tests do not work here without one ({why})", 0.0
-        return None, empty.execution.cpu_s if gold_s is None else gold_s
+        return None, _seconds(empty.execution) if gold_s is None else gold_s
 
 
 def _test(prepared: Prepared, changes: Changes, limits: ResourceLimits, *, keeps_bytecode: bool = False) -> _Run:
@@ -277,6 +277,11 @@ def _test(prepared: Prepared, changes: Changes, limits: ResourceLimits, *, keeps
     statuses = logs.read_log(prepared.instance, log)
     failed = logs.not_passed(prepared.instance, statuses)
     return _Run(execution, limits, log, statuses, failed, status, bytecode if keeps_bytecode else b"")
+
+
+def _seconds(execution: Execution) -> float:
+    """The CPU time of a run, or more if its tests mostly wait: the limit on elapsed time follows from this too."""
+    return max(execution.cpu_s, (execution.wall_s - execution.kept_waiting_s) / _TIME_FACTOR)
 
 
 def _is_inert(path: str) -> bool:
