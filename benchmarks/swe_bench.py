@@ -45,9 +45,7 @@ def bare_seconds(prepared: Prepared, *, with_bytecode: bool) -> float:
     with tempfile.TemporaryDirectory() as directory:
         for name, content in {**archives, "gold": prepared.instance.gold.encode(), "eval.sh": timed.encode()}.items():
             Path(directory, name).write_bytes(content)
-        shell = (
-            f'{checkout.ENTER}{checkout.UNPACK}git apply "$TMPDIR/gold" && bash "$TMPDIR/eval.sh" 9>&1 >&2 8>/dev/null'
-        )
+        shell = checkout.ENTER + checkout.UNPACK + "git apply ../gold && bash ../eval.sh 9>&1 >&2 8>/dev/null"
         env = {
             **prepared.tools.env,
             "TMPDIR": directory,

@@ -18,7 +18,7 @@ from halo_forge._util.child import python_module, run_child
 from halo_forge.dependencies.store import DependencyError, short_digest
 from halo_forge.dependencies.swe_bench import cache
 from halo_forge.dependencies.swe_bench.clones import Tick
-from halo_forge.dependencies.swe_bench.recipes import Pins, package_name
+from halo_forge.dependencies.swe_bench.recipes import Pins, own_package, package_name
 from halo_forge.errors import ToolchainError, last_line, pip_install
 
 LAYER_VARIABLE = "SWE_LAYER"
@@ -103,23 +103,26 @@ class Environment:
         names: list[str] = json.loads((self.directory / LEFT_OUT_FILE).read_bytes())
         return names
 
-    def fetch_wheel(self, requirement: str, tick: Tick) -> None:
-        """Download a wheel into `wheels`: the pinned version if that meets `requirement`. None of its code runs.
+    def fetch_wheels(self, requirement: str, repository: str, tick: Tick) -> None:
+        """Download a package and what it needs into `wheels`, in the pinned versions if possible. No code of it runs.
+
+        A release of `repository` itself is never downloaded, because it may have the fix.
 
         Raises:
-            DependencyError: there is no such wheel.
+            DependencyError: there are no such wheels.
         """
         pins = {package_name(name): version for name, version in (*self.pins.conda, *self.pins.pip)}
+        dated = [] if self.cut_off is None else [f"--uploaded-prior-to={self.cut_off.isoformat()}"]
         with tempfile.TemporaryDirectory(dir=self.directory) as directory:
             constraints = Path(directory, "constraints.txt")
-            constraints.write_text("".join(f"{name}=={version}\n" for name, version in pins.items()))
-            download = [sys.executable, "-P", "-m", "pip", "--disable-pip-version-check", "download", "--no-deps"]
+            download = [sys.executable, "-P", "-m", "pip", "--disable-pip-version-check", "download"]
             download += ["--only-binary=:all:", f"--python-version={self.pins.python}", f"--dest={directory}"]
-            dated = [] if self.cut_off is None else [f"--uploaded-prior-to={self.cut_off.isoformat()}"]
-            # The last attempt is for mirrors that state no dates.
-            for options in ([*dated, f"--constraint={constraints}"], dated, []):
+            for versions, options in ((pins, dated), ({}, dated), ({}, [])):  # the last is for mirrors without dates
+                lines = (f"{name}=={version}\n" for name, version in {**versions, own_package(repository): "0"}.items())
+                constraints.write_text("".join(lines))
                 env = {**os.environ, **(_ONLY_MAIN_INDEX if options else {})}
-                if (done := run_child([*download, *options, "--", requirement], tick, env=env)).returncode == 0:
+                done = run_child([*download, *options, f"--constraint={constraints}", "--", requirement], tick, env=env)
+                if done.returncode == 0:
                     break
             else:
                 raise DependencyError(f"{requirement} can't be downloaded ({last_line(done.stderr)})")

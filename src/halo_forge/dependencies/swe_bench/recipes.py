@@ -101,7 +101,7 @@ def read_pins(text: str, repository: str) -> Pins:
         of_pip = [line for entry in entries if isinstance(entry, dict) for line in entry.get("pip") or ()]
     except (yaml.YAMLError, TypeError, KeyError, RecursionError) as error:
         raise DependencyError(f"not an environment.yml with 'dependencies' ({first_line(error)})") from None
-    own = package_name(repository.partition("/")[2])
+    own = own_package(repository)
     of_conda = [_parsed(_CONDA_PIN, entry) for entry in entries if not isinstance(entry, dict)]
     python = next((pin["version"] for pin in of_conda if pin["name"] == "python"), None)
     if python is None:
@@ -119,6 +119,11 @@ def read_pins(text: str, repository: str) -> Pins:
 def package_name(name: str) -> str:
     """The name of a Python package, spelt as PyPI compares it."""
     return re.sub(r"[-_.]+", "-", name).lower()
+
+
+def own_package(repository: str) -> str:
+    """The name under which a repository is most likely released."""
+    return package_name(repository.partition("/")[2])
 
 
 def _parsed(pattern: re.Pattern[str], entry: object) -> re.Match[str]:

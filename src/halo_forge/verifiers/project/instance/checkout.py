@@ -39,10 +39,7 @@ LIMITS = ResourceLimits(
     address_space=False,
 )
 _MAX_WHEELS = 40  # that one installation may ask for
-# What pip says about a package that it lacks, or has only in a version that another package refuses.
-_LACKING = re.compile(
-    r"(?:No matching distribution found for|^ +\S+ \S+ depends on) ([A-Za-z0-9][^;\n@]*?)(?: \(from .*|;.*)?$", re.M
-)
+_LACKING = re.compile(r"No matching distribution found for ([A-Za-z0-9][^;\n@]*?)(?: \(from .*|;.*)?$", re.M)
 _CAUSE = re.compile(r"^ *(\w+Error\b.*|(?:ERROR|.*\berror): (?!subprocess-exited|metadata-generation|legacy-).*)", re.M)
 _ENV = {
     "USER": "sandbox",  # there is no /etc/passwd
@@ -157,12 +154,11 @@ def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: 
     while (ended := failure(execution := tools.run(_INSTALL, *arguments, files=pack), LIMITS)) is not None:
         if execution.killed_by is not None:
             raise DependencyError(f"installing the commit {ended[1]}")
-        named = _LACKING.findall(execution.stdout.decode(errors="replace"))
-        lacking = {requirement.replace(" and ", ",") for requirement in named} - fetched
+        lacking = set(_LACKING.findall(execution.stdout.decode(errors="replace"))) - fetched
         if environment is None or not lacking or len(fetched) >= _MAX_WHEELS:
             raise DependencyError(f"the commit can't be installed: {_cause(execution)}")
         for requirement in lacking:
-            environment.fetch_wheel(requirement, tick)
+            environment.fetch_wheels(requirement, clone.repository, tick)
         fetched |= lacking
     stored = read_archive(execution.result)
     for name in (GIT, INSTALLED):
