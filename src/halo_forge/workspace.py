@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from halo_forge.errors import require_linux
 from halo_forge.sandbox import workspace
 from halo_forge.sandbox.workspace import File
 
@@ -30,6 +31,7 @@ class Workspace(workspace.Workspace):
         programs: Mapping[str, Path] | None = None,
         **options: Any,
     ) -> None:
+        require_linux()
         from halo_forge.verifiers.python.interpreter import find_interpreter, own_interpreter  # needs Linux
 
         interpreter = own_interpreter() if python is None else find_interpreter(os.fspath(python))

@@ -70,6 +70,17 @@ def test_some_goldens_and_hostile_programs(row: str) -> None:
     passes(row, *(TESTS / name for name in files), "-k", some)
 
 
+@pytest.mark.parametrize("row", THREE_ROWS)
+def test_a_workspace(row: str) -> None:
+    passes(row, TESTS / "contract/test_workspace.py", "-k", "confined and (absolute or permissions or outlive)")
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("row", ROWS)
+def test_everything_about_workspaces(row: str) -> None:
+    passes(row, TESTS / "contract/test_workspace.py")
+
+
 @pytest.mark.nightly
 @pytest.mark.timeout(7200)
 @pytest.mark.parametrize("row", ROWS)

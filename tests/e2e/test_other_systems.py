@@ -48,7 +48,12 @@ def test_a_command_that_runs_programs_says_where_to_go(tmp_path: Path, command: 
 
 
 @pytest.mark.parametrize(
-    "call", ["hf.run('m', 'demo')", "hf.Judge().batch(['x = 1'], [{'language': 'python', 'tests': 'assert x'}])"]
+    "call",
+    [
+        "hf.run('m', 'demo')",
+        "hf.Workspace()",
+        "hf.Judge().batch(['x = 1'], [{'language': 'python', 'tests': 'assert x'}])",
+    ],
 )
 def test_a_function_that_runs_programs_says_where_to_go(tmp_path: Path, call: str) -> None:
     done = elsewhere(tmp_path, "-c", f"import halo_forge as hf; {call}")

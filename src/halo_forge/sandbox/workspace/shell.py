@@ -12,7 +12,7 @@ from dataclasses import replace
 from pathlib import Path, PurePosixPath
 from typing import Self
 
-from halo_forge.errors import JudgeError, SandboxError, UserError, quote_path
+from halo_forge.errors import JudgeError, SandboxError, UserError, quote_path, require_linux
 from halo_forge.sandbox.base import (
     AUTO,
     PAYLOAD_FD,
@@ -84,6 +84,7 @@ class Workspace:
         disk_mb: int = 4096,
         processes: int = 256,
     ) -> None:
+        require_linux()
         _check_positive(timeout_s=timeout_s, cpu_s=cpu_s, output_bytes=output_bytes)
         _check_positive(memory_mb=memory_mb, disk_mb=disk_mb, processes=processes)
         self._read_only = tuple(Path(os.path.abspath(directory)) for directory in read_only)
