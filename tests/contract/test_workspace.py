@@ -143,6 +143,11 @@ def test_signals_do_not_disturb_the_start_of_programs(workspace: Open) -> None:
     assert ws.run(command).stdout == b"x\n" * 60
 
 
+@isolated
+def test_the_user_has_a_name_and_a_home(workspace: Open) -> None:
+    assert output(workspace(), "whoami; id -gn; echo ~sandbox") == "sandbox\nsandbox\n/tmp\n"
+
+
 def test_git_works(workspace: Open) -> None:
     ws = workspace({"a": "1\n"})
     output(ws, "git init -q && git add . && git -c user.name=a -c user.email=a@b commit -qm first")
@@ -218,7 +223,7 @@ def test_quick_commands_cannot_fill_the_disk_bit_by_bit(workspace: Open) -> None
 
 
 def test_changes_are_those_of_content_mode_and_links(workspace: Open) -> None:
-    ws = workspace({name: "old" for name in ("same", "touched", "edited", "run", "gone", "dir/file", "linked")})
+    ws = workspace(dict.fromkeys(("same", "touched", "edited", "run", "gone", "dir/file", "linked"), "old"))
     output(
         ws,
         "cp -p edited /tmp/stamp; printf new >edited; touch -r /tmp/stamp edited; printf old >touched; chmod +x run;"
@@ -268,8 +273,7 @@ def test_reading_and_writing_stay_inside(workspace: Open, tmp_path: Path) -> Non
     for path, number in (("loop", errno.ELOOP), ("fifo", errno.EINVAL), (".", errno.EISDIR), ("b", errno.ENOENT)):
         with pytest.raises(OSError, match=rf"Errno {number}\].*'{path}'"):
             ws.read(path)
-    with pytest.raises(OSError, match="too large"):
-        ws.read("a", max_bytes=0)
+    assert ws.read("a", max_bytes=0) == b""
 
 
 def test_a_directory_is_copied(workspace: Open, tmp_path: Path) -> None:

@@ -227,6 +227,11 @@ class Volume:
         return self.directory / "shm"
 
     @property
+    def etc(self) -> dict[str, Path]:
+        """Files that give the commands' user a name, by the path at which commands see them. They are read-only."""
+        return {f"/etc/{name}": self.directory / name for name in ("passwd", "group")}
+
+    @property
     def mounts(self) -> dict[str, Path]:
         """The directories that outlive a command, by the path at which commands see them."""
         return {self.path: self.tree, WORKDIR: self.tmp}

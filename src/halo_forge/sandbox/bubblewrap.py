@@ -368,6 +368,8 @@ def _volume_mounts(volume: Volume, read_only: tuple[Path, ...]) -> Iterator[str]
     for path, directory in volume.mounts.items():
         yield from _parents(Path(path))
         yield from ("--bind", str(directory), path)
+    for path, file in volume.etc.items():
+        yield from ("--ro-bind", str(file), path)
     # bwrap follows links when it creates a mount point. So it must not create one below a directory that an earlier
     # command could have replaced with a link. No command can replace a directory that is itself a mount point.
     below = (path.relative_to(WORKDIR).parts for path in read_only if path.is_relative_to(WORKDIR))

@@ -70,6 +70,7 @@ def view_table(
     writable = {WORKDIR: directory.workdir(role), "/dev/shm": directory.shared_memory(role)}
     if volume is not None:
         writable = {**volume.mounts, "/dev/shm": volume.shared_memory}
+        entries |= {Path(path): (file, READ) for path, file in volume.etc.items()}
     for name, real in writable.items():
         entries[Path(name)] = entries[real] = real, WRITE
     for path in list(entries):

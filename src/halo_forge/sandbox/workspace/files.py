@@ -14,10 +14,15 @@ import stat
 from collections.abc import Collection, Iterator
 from pathlib import Path, PurePosixPath
 
-from halo_forge.sandbox.base import Volume
+from halo_forge.sandbox.base import WORKDIR, Volume
 
+USER = "sandbox"
 _MAX_LINKS = 40  # as in the kernel
 _LISTABLE = stat.S_IRUSR | stat.S_IXUSR
+
+
+class OutsideWorkspace(PermissionError):
+    """A path, or a link in it, leads to neither the tree nor /tmp."""
 
 
 class Files:
@@ -28,10 +33,15 @@ class Files:
         self._uid = uid
 
     def create(self) -> None:
-        """Create the volume's directories."""
+        """Create the volume's directories and its files for /etc."""
         self._give_away(self._volume.directory)
         for directory in (self._volume.tree, self._volume.tmp, self._volume.shared_memory):
             self._make_directory(directory)
+        uid, gid = (os.getuid(), os.getgid()) if self._uid is None else (self._uid, self._uid)
+        lines = {"passwd": f"{USER}:x:{uid}:{gid}:{USER}:{WORKDIR}:/bin/bash\n", "group": f"{USER}:x:{gid}:\n"}
+        for file in self._volume.etc.values():
+            file.write_text(lines[file.name])
+            file.chmod(0o444)
 
     def unlock(self) -> None:
         """Restore the permissions of the top directories, without which no further command could start."""
@@ -39,12 +49,11 @@ class Files:
             directory.chmod(0o755)
 
     def read(self, path: str, max_bytes: int | None = None) -> bytes:
-        """The content of a regular file. One that is larger than `max_bytes` raises EFBIG."""
+        """The content of a regular file, or its first `max_bytes`."""
         real = self._resolve(path)
         size = _check(real, path, stat.S_IRUSR).st_size
-        if max_bytes is not None and size > max_bytes:
-            raise _error(errno.EFBIG, path)
-        return real.read_bytes()
+        with real.open("rb") as file:
+            return file.read(size if max_bytes is None else min(size, max_bytes))
 
     def write(self, path: str, content: bytes, *, executable: bool | None = None) -> None:
         """Create or overwrite a regular file. If `executable` is ``None``, an existing file keeps its permissions."""
@@ -102,7 +111,7 @@ class Files:
                 at = at.parent
         real = self._on_host(at)
         if real is None:
-            raise PermissionError(errno.EACCES, "Outside the workspace", path)
+            raise OutsideWorkspace(errno.EACCES, "Outside the workspace", path)
         return real
 
     def _on_host(self, path: PurePosixPath) -> Path | None:

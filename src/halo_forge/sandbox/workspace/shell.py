@@ -26,7 +26,7 @@ from halo_forge.sandbox.base import (
     named_tier,
 )
 from halo_forge.sandbox.workspace.changes import File, Snapshot
-from halo_forge.sandbox.workspace.files import Files
+from halo_forge.sandbox.workspace.files import USER, Files
 from halo_forge.sandbox.workspace.real_paths import RealPaths
 from halo_forge.types import Execution, KilledBy
 
@@ -132,7 +132,7 @@ class Workspace:
         self._files = Files(self._volume, self._session.uid)
         self._files.create()
         self._paths = RealPaths(self._volume.mounts if self.tier is Tier.UNSAFE else {}, self._read_only)
-        self._env = {"PATH": f"{PROGRAMS}:{PATH}", "PWD": self.path, "USER": "sandbox", **self._env}
+        self._env = {"PATH": f"{PROGRAMS}:{PATH}", "PWD": self.path, "USER": USER, **self._env}
 
     def _fill(
         self, files: Mapping[str, str | bytes | File] | str | os.PathLike[str], programs: Mapping[str, Path]
@@ -211,10 +211,10 @@ class Workspace:
         return replace(result, stdout=self._paths.from_real(result.stdout), stderr=self._paths.from_real(result.stderr))
 
     def read(self, path: str, *, max_bytes: int | None = None) -> bytes:
-        """The content of a file in the tree or in /tmp. A relative path starts at the tree.
+        """The content of a file in the tree or in /tmp, up to `max_bytes`. A relative path starts at the tree.
 
         Raises:
-            OSError: as `open` does; PermissionError if the path or a link leads elsewhere; EFBIG above `max_bytes`.
+            OSError: as `open` does; PermissionError if the path or a link leads elsewhere.
         """
         with self._turn():
             return self._paths.from_real(self._files.read(os.fspath(path), max_bytes))
