@@ -148,6 +148,20 @@ def test_the_user_has_a_name_and_a_home(workspace: Open) -> None:
     assert output(workspace(), "whoami; id -gn; echo ~sandbox") == "sandbox\nsandbox\n/tmp\n"
 
 
+def test_an_archive_can_be_unpacked_over_the_top_directories(workspace: Open) -> None:
+    ws = workspace({"a": "1", "link": File(link="a")})
+    archive = ws.run("tar c .").stdout
+    assert output(ws, "tar xp -C /tmp && rm a && cp -a /tmp/. . && chmod -R u+w . && cat a", stdin=archive) == "1"
+
+
+@isolated
+def test_the_root_can_be_listed_and_searched(workspace: Open) -> None:
+    ws = workspace({"sub/needle": ""})
+    assert {"bin", "dev", "etc", "testbed", "tmp", "usr"} <= set(output(ws, "cd /; ls").split())
+    assert output(ws, "find / -maxdepth 3 -path /proc -prune -o -name needle -print") == "/testbed/sub/needle\n"
+    assert output(ws, "cd /etc; pwd -P; ! touch . new 2>&-; cd ../testbed; ls") == "/etc\nsub\n"
+
+
 def test_git_works(workspace: Open) -> None:
     ws = workspace({"a": "1\n"})
     output(ws, "git init -q && git add . && git -c user.name=a -c user.email=a@b commit -qm first")
@@ -212,6 +226,12 @@ def test_a_full_disk_ends_the_command_and_can_be_cleaned_up(workspace: Open, fil
     assert ws.run(filler).killed_by is KilledBy.FILES
     output(ws, "sleep 0.1; rm -f big* /tmp/big")
     assert output(ws, "head -c 2000000 /dev/zero >new; cat kept") == "1"
+
+
+@isolated
+def test_a_locked_directory_does_not_hide_its_files_from_the_limit(workspace: Open) -> None:
+    filler = "mkdir -m 300 d; for i in $(seq 50); do head -c 300000 /dev/zero >d/$i; done; sleep 100"
+    assert workspace(disk_mb=4).run(filler).killed_by is KilledBy.FILES
 
 
 def test_quick_commands_cannot_fill_the_disk_bit_by_bit(workspace: Open) -> None:

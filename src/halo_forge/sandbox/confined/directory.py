@@ -79,11 +79,13 @@ class ZygoteDirectory(LockedDirectory):
         start: where the zygote starts.
         etc: holds the files of /etc that replace the machine's own.
         empty: stands for every directory whose content is hidden.
+        root: in a workspace, stands for / and the directories that only lead to others, so that they can be listed.
     """
 
     def __init__(self, parent: Path) -> None:
         super().__init__(parent)
         self.start, self.etc, self.empty = (self.path / name for name in ("start", "etc", "empty"))
+        self.root = self.path / "root"
 
     def workdir(self, role: str) -> Path:
         """The real directory that sandboxed processes of this role (``job`` or ``server``) see as /tmp."""
@@ -93,17 +95,19 @@ class ZygoteDirectory(LockedDirectory):
         """The real directory that sandboxed processes of this role (``job`` or ``server``) see as /dev/shm."""
         return self.path / f"{role}-shm"
 
-    def fill(self, files: Mapping[str, bytes], uid: int | None) -> None:
-        """Create the subdirectories, write `files` into `start`, and make `uid` the owner of everything."""
+    def fill(self, files: Mapping[str, bytes]) -> None:
+        """Create the subdirectories, and write `files` into `start`."""
         for path in (self.start, self.etc, self.empty, *map(self.workdir, ROLES), *map(self.shared_memory, ROLES)):
             path.mkdir()
         for directory, contents in ((self.start, files), (self.etc, NAME_SERVICE)):
             for name, content in contents.items():
                 (directory / name).parent.mkdir(parents=True, exist_ok=True)
                 (directory / name).write_bytes(content)
-        if uid is not None:
-            for path in (*self.path.rglob("*"), self.path):
-                os.chown(path, uid, uid)
+
+    def give_to(self, uid: int) -> None:
+        """Make `uid` the owner of everything."""
+        for path in (*self.path.rglob("*"), self.path):
+            os.chown(path, uid, uid)
 
 
 def _open_lock(directory: Path) -> int:

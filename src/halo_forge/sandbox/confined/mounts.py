@@ -80,7 +80,29 @@ def view_table(
                 access = entries[parent][1]
             elif access != READ:
                 entries[parent], access = (directory.empty, EMPTY), EMPTY
+    if volume is not None:
+        entries |= _listable_parents(entries, directory, volume)
     return {bytes(path): (bytes(real), access) for path, (real, access) in entries.items()}
+
+
+def _listable_parents(entries: Entries, directory: ZygoteDirectory, volume: Volume) -> Entries:
+    """Create a placeholder for each entry of an `EMPTY` directory, so that ``ls /`` and ``find /`` work.
+
+    Returns the new entries of those directories.
+    """
+    parents: Entries = {}
+    for path, (real, _) in entries.items():
+        is_private = path.is_relative_to(directory.path) or path.is_relative_to(volume.directory)
+        if is_private or not path.name or entries.get(path.parent) != (directory.empty, EMPTY):
+            continue
+        placeholder = directory.root / path.relative_to("/")
+        placeholder.parent.mkdir(parents=True, exist_ok=True)
+        parents[path.parent] = placeholder.parent, EMPTY
+        if real.is_dir() and not real.is_symlink():
+            placeholder.mkdir(exist_ok=True)
+        else:
+            placeholder.touch()
+    return parents
 
 
 def real_paths(entries: Entries, access: int) -> list[Path]:

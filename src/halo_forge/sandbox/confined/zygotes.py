@@ -80,9 +80,11 @@ def start_zygote(
     with contextlib.ExitStack() as held:
         uid = held.enter_context(user)
         directory = held.enter_context(contextlib.closing(ZygoteDirectory(parent)))
-        directory.fill(kind.start.files, uid)
+        directory.fill(kind.start.files)
         token = 0 if volume is None else 1 + secrets.randbelow(_MAX_TOKEN)
         settings = _settings(directory, kind.start, uid, landlock, volume) | {"token": token}
+        if uid is not None:
+            directory.give_to(uid)
         workdir = str(directory.workdir("job")) if volume is None else WORKDIR
         control, its_control = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         held.enter_context(control).setblocking(False)
@@ -121,6 +123,7 @@ def _settings(
     aliases = {}
     if volume is not None:
         aliases = {bytes(real): os.fsencode(path) for path, real in volume.mounts.items()}
+        aliases[bytes(directory.root)] = b""
         writable.append(volume.directory)
         workdirs["job"], temporary = volume.tree, [volume.shared_memory]
     return {

@@ -38,6 +38,9 @@ class DiskGauge(Gauge):
         self._allowed = max_mb * MEBIBYTE
         self._free = self._free_space()
         self._checked_at = time.monotonic()
+        self._used = 0  # bytes at the last scan
+        self._growth = 0  # bytes that the files may have gained since
+        self._next_scan_s = 0.0  # elapsed time of commands until the next scan
         self._scan()
 
     @property
@@ -62,11 +65,12 @@ class DiskGauge(Gauge):
         self._free, self._checked_at = self._free_space(), time.monotonic()
 
     def exceeds_disk_limit(self, pids: Collection[int]) -> bool:
+        """Whether the files take more than the command may use. `pids` is empty once the command has ended."""
         free, now = self._free_space(), time.monotonic()
         self._growth += sum(max(0, before - after) for before, after in zip(self._free, free, strict=True))
         self._next_scan_s -= now - self._checked_at
         self._free, self._checked_at = free, now
-        # The sum is also out of date if the workspace was full, because the command may have deleted files.
+        # If the workspace was full, the command may have made room, which the free space does not prove.
         was_full = not pids and self._used > self._max_mb * MEBIBYTE
         if was_full or self._used + self._growth > self._allowed or self._next_scan_s <= 0:
             self._scan(pids)
@@ -91,12 +95,16 @@ class DiskGauge(Gauge):
             found for found in open_files(pids, self._uid) if not found.st_nlink and found.st_dev == self._device
         )
         used = sum(map(_size, deleted))
-        for _, found in walk(self._directory):
-            # Anything could be hidden in a directory that can't be listed.
-            used += 2 * self._max_mb * MEBIBYTE if found is None else _size(found)
-        self._used: int = used
-        self._growth: int = 0
-        self._next_scan_s: float = max(_MIN_INTERVAL_S, _INTERVAL_IN_SCANS * (time.monotonic() - started))
+        is_complete = True
+        for _, found in walk(self._directory, is_changing=bool(pids)):
+            if found is None:
+                is_complete = False
+            else:
+                used += _size(found)
+        # Anything may lie in a directory that can't be listed, so the estimate stands.
+        self._used = used if is_complete else max(used, self._used + self._growth)
+        self._growth = 0
+        self._next_scan_s = max(_MIN_INTERVAL_S, _INTERVAL_IN_SCANS * (time.monotonic() - started))
 
 
 def _size(found: os.stat_result) -> int:

@@ -6,7 +6,6 @@ name by name, as a command would see them. Nothing can change meanwhile, because
 
 from __future__ import annotations
 
-import contextlib
 import errno
 import os
 import shutil
@@ -19,6 +18,7 @@ from halo_forge.sandbox.base import WORKDIR, Volume
 USER = "sandbox"
 _MAX_LINKS = 40  # as in the kernel
 _LISTABLE = stat.S_IRUSR | stat.S_IXUSR
+_REPLACED = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP)  # errors for a directory that is no longer one
 
 
 class OutsideWorkspace(PermissionError):
@@ -141,43 +141,41 @@ class Files:
             os.lchown(real, self._uid, self._uid)
 
 
-def walk(top: Path, skipped_names: Collection[str] = ()) -> Iterator[tuple[str, os.stat_result | None]]:
+def walk(
+    top: Path, skipped_names: Collection[str] = (), *, is_changing: bool = False
+) -> Iterator[tuple[str, os.stat_result | None]]:
     """The relative path and status of everything below `top`, without following links.
 
-    A directory that can't be listed, for example because it is nested too deeply, comes once more with ``None``.
+    A directory that can't be listed, because it is locked or nested too deeply, comes once more with ``None``.
+
+    Args:
+        is_changing: whether a command is running. Otherwise, locked directories are unlocked for their owner.
     """
     rest = [""]
     while rest:
         prefix = rest.pop()
         try:
-            with os.scandir(f"{top}/{prefix}") as entries:
-                for entry in entries:
-                    if entry.name not in skipped_names and (found := _status(entry)) is not None:
-                        yield prefix + entry.name, found
-                        if stat.S_ISDIR(found.st_mode):
-                            _make_listable(entry.path, found)
-                            rest.append(f"{prefix}{entry.name}/")
-        except (FileNotFoundError, NotADirectoryError):
-            continue  # a running command has removed it
-        except OSError:
-            yield prefix, None
+            for entry, found in _entries(f"{top}/{prefix}", skipped_names):
+                yield prefix + entry.name, found
+                if stat.S_ISDIR(found.st_mode):
+                    if not is_changing and found.st_mode & _LISTABLE != _LISTABLE and os.geteuid() == found.st_uid:
+                        os.chmod(entry, stat.S_IMODE(found.st_mode) | _LISTABLE)
+                    rest.append(f"{prefix}{entry.name}/")
+        except OSError as error:
+            if error.errno in (errno.EACCES, errno.ENAMETOOLONG):
+                yield prefix, None
+            elif not (is_changing and error.errno in _REPLACED):
+                raise
 
 
-def _status(entry: os.DirEntry[str]) -> os.stat_result | None:
-    try:
-        return entry.stat(follow_symlinks=False)
-    except FileNotFoundError:
-        return None
-
-
-def _make_listable(path: str, found: os.stat_result) -> None:
-    """Let an ordinary user list a directory that a command has locked."""
-    if found.st_mode & _LISTABLE == _LISTABLE or os.geteuid() != found.st_uid:
-        return
-    with contextlib.ExitStack() as stack:
-        stack.callback(os.close, fd := os.open(path, os.O_PATH | os.O_NOFOLLOW))
-        if os.path.samestat(os.fstat(fd), found):  # a running command may have put a link into the path
-            os.chmod(f"/proc/self/fd/{fd}", stat.S_IMODE(found.st_mode) | _LISTABLE)
+def _entries(directory: str, skipped_names: Collection[str]) -> Iterator[tuple[os.DirEntry[str], os.stat_result]]:
+    with os.scandir(directory) as entries:
+        for entry in entries:
+            if entry.name not in skipped_names:
+                try:
+                    yield entry, entry.stat(follow_symlinks=False)
+                except FileNotFoundError:
+                    continue  # a running command has removed it
 
 
 def _check(real: Path, path: str, permission: int) -> os.stat_result:

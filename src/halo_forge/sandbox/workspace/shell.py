@@ -336,6 +336,8 @@ def _checked_path(path: str, read_only: Sequence[Path]) -> str:
             raise UserError(
                 f"{quote_path(str(directory))} can't be read-only, because it overlaps {tree} or is {WORKDIR}"
             )
+        if directory.parent == Path(WORKDIR) and directory.is_symlink():  # commands could replace it
+            raise UserError(f"{quote_path(str(directory))} can't be shown in the workspace; name the link's target")
         if not os.path.lexists(directory):
             raise UserError(f"{quote_path(str(directory))} can't be shown in the workspace, because it does not exist")
     return str(tree)

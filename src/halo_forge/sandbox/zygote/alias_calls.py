@@ -50,8 +50,9 @@ class AliasCalls:
         node = self._find(caller, path)
         if _kernel_finds(caller, path, node):
             return CONTINUE
-        # All empty directories share one real directory, which would not tell where the caller is.
-        return self._restarter.restart(caller, (node.path or b"/") if node.access == EMPTY else node.real)
+        # Hidden directories share one real directory, which would not tell where the caller is.
+        is_hidden = node.access == EMPTY and self._view.alias(node.real) == node.real
+        return self._restarter.restart(caller, node.path if is_hidden else node.real)
 
     def execve(self, caller: Caller, address: int, argv: int, *_unused: int) -> int:
         """Start a program. If it is a script, start its interpreter as the kernel would, but through the view."""

@@ -59,6 +59,12 @@ class FileCalls:
             raise error(errno.EROFS)
         return node
 
+    def _to_set_attributes(self, caller: Caller, at: int, address: int, flags: int) -> Node:
+        node = self._find(caller, at, address, flags)
+        if not self._view.may_set_attributes(node):
+            raise error(errno.EROFS)
+        return node
+
     def _to_create(self, caller: Caller, at: int, address: int) -> bytes:
         node = self._find(caller, at, address, _NOFOLLOW)
         if node.mode or not self._view.may_change(node):
@@ -67,10 +73,12 @@ class FileCalls:
 
     def openat(self, caller: Caller, at: int, path: int, flags: int, mode: int, *_: int) -> int:
         flags = signed(flags)
-        if flags & os.O_PATH:  # the kernel does not pass such descriptors on
+        if only_path := flags & os.O_PATH:  # the kernel does not pass such descriptors on
             flags = flags & (os.O_CLOEXEC | os.O_DIRECTORY | os.O_NOFOLLOW) | os.O_NONBLOCK
         is_new = flags & _NEW_FILE == _NEW_FILE
         node = self._find(caller, at, path, _NOFOLLOW if is_new or flags & os.O_NOFOLLOW else 0)
+        if node.link and only_path and not flags & os.O_DIRECTORY:
+            raise error(errno.EOPNOTSUPP)  # lchmod() passes it on, and tar accepts only this error for a link
         if node.link:
             raise error(errno.EEXIST if is_new else errno.ELOOP)
         creates = flags & _UNNAMED or (flags & os.O_CREAT and not node.mode)
@@ -186,19 +194,19 @@ class FileCalls:
             _move(source.real, target.real)
 
     def fchmodat(self, caller: Caller, at: int, path: int, mode: int, *_: int) -> None:
-        _chmod(self._to_change(caller, at, path, 0), mode)
+        _chmod(self._to_set_attributes(caller, at, path, 0), mode)
 
     def fchmod(self, caller: Caller, fd: int, mode: int, *_: int) -> None:
-        _chmod(self._to_change(caller, fd, 0, _EMPTY_PATH), mode)
+        _chmod(self._to_set_attributes(caller, fd, 0, _EMPTY_PATH), mode)
 
     def fchownat(self, caller: Caller, at: int, path: int, uid: int, gid: int, flags: int, *_: int) -> None:
-        if not self._to_change(caller, at, path, flags).mode:
+        if not self._to_set_attributes(caller, at, path, flags).mode:
             raise error(errno.ENOENT)
         if signed(uid) not in (-1, os.getuid()) or signed(gid) not in (-1, os.getgid()):
             raise error(errno.EPERM)
 
     def utimensat(self, caller: Caller, at: int, path: int, times: int, flags: int, *_: int) -> None:
-        node = self._to_change(caller, at, path, flags if path else _EMPTY_PATH)
+        node = self._to_set_attributes(caller, at, path, flags if path else _EMPTY_PATH)
         new = caller.read(times, _TIMES_BYTES) if times else None
         syscall(self._numbers["utimensat"], AT_FDCWD, node.real, new, _NOFOLLOW if node.link else 0)
 

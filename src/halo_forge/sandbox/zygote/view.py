@@ -125,7 +125,7 @@ class View:
             raise error(errno.EBADF) from None
         real = b"/proc/self/fd/%d" % fd
         name = os.readlink(real)
-        if name.startswith(self._writable):
+        if name.startswith(self._writable) or (name in self._aliases and name + b"/" in self._writable):
             access = WRITE
         elif name.startswith((b"pipe:", b"/memfd:")) or self._table.get(name) == (name, DEVICE):
             access = DEVICE
@@ -137,12 +137,16 @@ class View:
         """The path that a job is told for a real path."""
         for directory, alias in self._aliases.items():
             if real == directory or real.startswith(directory + b"/"):
-                return alias + real[len(directory) :]
+                return alias + real[len(directory) :] or b"/"
         return real
 
     def may_change(self, node: Node) -> bool:
         """Whether a job may create, remove or change this file."""
         return node.access == WRITE and node.path not in self._table
+
+    def may_set_attributes(self, node: Node) -> bool:
+        """Whether a job may set this file's permissions and times. In a workspace it may for the top directories."""
+        return self.may_change(node) or (node.access == WRITE and self._table[node.path][0] in self._aliases)
 
     def _child(self, caller: Caller, parent: Node, name: bytes) -> Node:
         path = parent.path + b"/" + name
