@@ -1,0 +1,104 @@
+"""The arguments of bwrap that build the file system of a command in the strict sandbox."""
+
+from __future__ import annotations
+
+import functools
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+from halo_forge.sandbox.base import WORKDIR, Command, Volume
+from halo_forge.sandbox.environment import MEBIBYTE, Descriptors
+from halo_forge.sandbox.visible import ETC, MERGED_DIRECTORIES, NAME_SERVICE, SYSTEM, hidden_below
+
+_PAGE = 4096
+
+
+def mount_arguments(
+    command: Command, fds: Descriptors, volume: Volume | None = None, *, trusted: bool = False
+) -> Iterator[str]:
+    """The arguments for the mounts of one command, in order.
+
+    Args:
+        trusted: whether the process itself runs no code of a sample. Nothing in /proc is hidden then, because the
+            kernel would otherwise not let the process mount a /proc for its forks.
+    """
+    yield from _system_tree()
+    for name, content in NAME_SERVICE.items():
+        yield from ("--perms", "0444", "--file", str(fds.memory_file(name, content)), f"/etc/{name}")
+    yield from ("--proc", "/proc")
+    if not trusted:
+        # Process 1 is bwrap itself. Without root it has the same user id as the program, so the program could write
+        # into its memory and make it report a different exit status.
+        yield from _hide(Path("/proc/1"))
+    yield from ("--dev", "/dev")
+    yield from _writable_tmpfs("/dev/shm", MEBIBYTE)
+    if volume is None:
+        files_bytes = sum(len(content) for content in command.files.values())
+        yield from _writable_tmpfs(WORKDIR, command.limits.tmp_mb * MEBIBYTE + files_bytes)
+    else:
+        yield from _volume_mounts(volume, command.read_only)
+    for directory in command.read_only:  # after the tmpfs, which would hide a toolchain below /tmp
+        yield from _read_only(directory)
+    for hidden in command.hidden:
+        yield from _hide(hidden) if hidden.is_dir() else ("--ro-bind", os.devnull, str(hidden))
+    for name, content in command.files.items():
+        yield from ("--perms", "0555", "--file", str(fds.memory_file("file", content)), f"{WORKDIR}/{name}")
+    yield from ("--remount-ro", "/dev", "--remount-ro", "/")
+
+
+def _writable_tmpfs(path: str, size: int) -> tuple[str, ...]:
+    return "--size", str(size), "--perms", "1777", "--tmpfs", path
+
+
+def _volume_mounts(volume: Volume, read_only: tuple[Path, ...]) -> Iterator[str]:
+    for path, directory in volume.mounts.items():
+        yield from _parents(Path(path))
+        yield from ("--bind", str(directory), path)
+    for path, file in volume.etc.items():
+        yield from ("--ro-bind", str(file), path)
+    # bwrap follows links when it creates a mount point. So it must not create one below a directory that an earlier
+    # command could have replaced with a link. No command can replace a directory that is itself a mount point.
+    below = (path.relative_to(WORKDIR).parts for path in read_only if path.is_relative_to(WORKDIR))
+    for name in {parts[0] for parts in below if len(parts) > 1}:
+        yield from ("--size", str(_PAGE), "--perms", "0755", "--tmpfs", f"{WORKDIR}/{name}")
+
+
+def _parents(path: Path) -> Iterator[str]:
+    for parent in reversed(path.parents[:-1]):  # by default bwrap makes them accessible to root only
+        yield from ("--perms", "0755", "--dir", str(parent))
+
+
+@functools.cache
+def _system_tree() -> tuple[str, ...]:
+    arguments = ["--ro-bind", str(SYSTEM), str(SYSTEM)]
+    for name in MERGED_DIRECTORIES:
+        path = Path("/", name)
+        if path.is_symlink():
+            arguments += ["--symlink", os.readlink(path), str(path)]
+        elif path.is_dir():
+            arguments += ["--ro-bind", str(path), str(path)]
+    arguments += _hide_below(SYSTEM)
+    arguments += ["--perms", "0755", "--dir", "/etc"]
+    for name in ETC:
+        arguments += ["--ro-bind-try", f"/etc/{name}", f"/etc/{name}"]
+    return tuple(arguments)
+
+
+@functools.cache
+def _read_only(directory: Path) -> tuple[str, ...]:
+    arguments = list(_parents(directory))
+    if directory.is_symlink():
+        return (*arguments, "--symlink", os.readlink(directory), str(directory))
+    arguments += ["--ro-bind", str(directory), str(directory)]
+    return (*arguments, *_hide_below(directory))
+
+
+def _hide_below(visible: Path) -> Iterator[str]:
+    """Hide the directories below `visible` that a program must not see."""
+    for path in hidden_below(visible):
+        yield from _hide(path)
+
+
+def _hide(directory: Path) -> list[str]:
+    return ["--size", str(_PAGE), "--perms", "0555", "--tmpfs", str(directory), "--remount-ro", str(directory)]
