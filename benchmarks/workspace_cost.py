@@ -2,7 +2,8 @@
 
     python benchmarks/workspace_cost.py TREE
 
-TREE is a large repository, such as a checkout of django. Both sides work on copies, and take turns.
+TREE is a large repository, such as a checkout of django. Both sides work on copies. On a busy machine, only the CPU
+times mean anything.
 """
 
 from __future__ import annotations
@@ -13,27 +14,36 @@ import shutil
 import statistics
 import subprocess
 import tempfile
-import time
+import timeit
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
+import psutil
 from machine import measured_on
 
 import halo_forge as hf
 
+ENV = {"PATH": "/usr/bin:/bin", "LC_ALL": "C.UTF-8"}
 COMMANDS = {  # command -> how often it runs
-    "true": 300,
-    "ls | head -3; echo x >>scratch.txt": 300,
-    "python3 -S -c pass": 100,
-    "grep -r no-such-word . | wc -l": 7,
+    "true": 150,
+    "ls | head -3; echo x >>scratch.txt": 150,
+    "/usr/bin/python3 -S -c pass": 60,
+    "grep -r no-such-word . | wc -l": 2,
 }
 
 
-def elapsed_ms(work: Callable[[], object]) -> float:
-    started = time.perf_counter()
-    work()
-    return (time.perf_counter() - started) * 1000
+def cpu_s() -> float:
+    """The CPU time of this process and all its descendants, including the sandbox's processes that stand by."""
+    own = psutil.Process()
+    return sum(sum(process.cpu_times()[:4]) for process in (own, *own.children(recursive=True)))
+
+
+def cost_ms(work: Callable[[], object], times: int) -> tuple[float, float]:
+    """The mean CPU time and the median elapsed time of `work`."""
+    before_s = cpu_s()
+    elapsed = timeit.repeat(work, number=1, repeat=times)
+    return (cpu_s() - before_s) * 1000 / times, statistics.median(elapsed) * 1000
 
 
 def run_inside(workspace: hf.Workspace, command: str) -> None:
@@ -43,22 +53,17 @@ def run_inside(workspace: hf.Workspace, command: str) -> None:
 
 
 def measure(tree: Path, plain: Path, sandbox: str) -> None:
-    started = time.perf_counter()
     with hf.Workspace(tree, sandbox=sandbox) as workspace:
-        run_inside(workspace, "true")
-        open_s = time.perf_counter() - started
-        env = {"PATH": "/usr/bin:/bin", "LC_ALL": "C.UTF-8"}
+        run_inside(workspace, "true")  # starts what stands by
         for command, times in COMMANDS.items():
-            bash = partial(subprocess.run, ["bash", "-c", command], cwd=plain, env=env, capture_output=True, check=True)
-            pairs = [(elapsed_ms(bash), elapsed_ms(partial(run_inside, workspace, command))) for _ in range(times)]
-            outside, inside = map(statistics.median, zip(*pairs, strict=True))
-            mean_added = statistics.mean(ours - theirs for theirs, ours in pairs)
+            bash = partial(subprocess.run, ["bash", "-c", command], cwd=plain, env=ENV, capture_output=True, check=True)
+            bash()  # fills the caches
+            bash_cpu, bash_elapsed = cost_ms(bash, times)
+            cpu, elapsed = cost_ms(partial(run_inside, workspace, command), times)
+            figures = " | ".join(f"{ms:.1f}" for ms in (bash_cpu, cpu - bash_cpu, bash_elapsed, elapsed - bash_elapsed))
             shown = command.replace("|", r"\|")
-            print(
-                f"| {sandbox} | `{shown}` | {outside:.1f} | {inside:.1f} | {inside - outside:.1f} | {mean_added:.1f} |"
-            )
-        print(f"| {sandbox} | open, with the copy | | {open_s * 1000:.0f} | | |")
-        print(f"| {sandbox} | `changes()` | | {elapsed_ms(workspace.changes):.0f} | | |")
+            print(f"| {sandbox} | `{shown}` | {figures} |", flush=True)
+        print(f"| {sandbox} | `changes()` | | {cost_ms(workspace.changes, 3)[0]:.1f} | | |")
 
 
 def main() -> None:
@@ -66,7 +71,7 @@ def main() -> None:
     parser.add_argument("tree", type=Path)
     tree = parser.parse_args().tree
     print(measured_on(os.getloadavg()[0], f"{sum(path.is_file() for path in tree.rglob('*'))} files"), end="\n\n")
-    print("| sandbox | command | bash -c, median ms | workspace, median ms | added | added, mean |")
+    print("| sandbox | command | bash -c, CPU ms | added | bash -c, elapsed ms | added |")
     print("|---|---|--:|--:|--:|--:|")
     with tempfile.TemporaryDirectory() as scratch:
         plain = shutil.copytree(tree, Path(scratch, "tree"), symlinks=True)
