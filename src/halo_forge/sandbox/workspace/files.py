@@ -6,7 +6,6 @@ name by name, as a command would see them. Nothing can change meanwhile, because
 
 from __future__ import annotations
 
-import contextlib
 import errno
 import os
 import shutil
@@ -14,10 +13,16 @@ import stat
 from collections.abc import Collection, Iterator
 from pathlib import Path, PurePosixPath
 
-from halo_forge.sandbox.base import Volume
+from halo_forge.sandbox.base import WORKDIR, Volume
 
+USER = "sandbox"
 _MAX_LINKS = 40  # as in the kernel
 _LISTABLE = stat.S_IRUSR | stat.S_IXUSR
+_REPLACED = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP)  # errors for a directory that is no longer one
+
+
+class OutsideWorkspace(PermissionError):
+    """A path, or a link in it, leads to neither the tree nor /tmp."""
 
 
 class Files:
@@ -28,10 +33,15 @@ class Files:
         self._uid = uid
 
     def create(self) -> None:
-        """Create the volume's directories."""
+        """Create the volume's directories and its files for /etc."""
         self._give_away(self._volume.directory)
         for directory in (self._volume.tree, self._volume.tmp, self._volume.shared_memory):
             self._make_directory(directory)
+        uid, gid = (os.getuid(), os.getgid()) if self._uid is None else (self._uid, self._uid)
+        lines = {"passwd": f"{USER}:x:{uid}:{gid}:{USER}:{WORKDIR}:/bin/bash\n", "group": f"{USER}:x:{gid}:\n"}
+        for file in self._volume.etc.values():
+            file.write_text(lines[file.name])
+            file.chmod(0o444)
 
     def unlock(self) -> None:
         """Restore the permissions of the top directories, without which no further command could start."""
@@ -39,12 +49,11 @@ class Files:
             directory.chmod(0o755)
 
     def read(self, path: str, max_bytes: int | None = None) -> bytes:
-        """The content of a regular file. One that is larger than `max_bytes` raises EFBIG."""
+        """The content of a regular file, or its first `max_bytes`."""
         real = self._resolve(path)
         size = _check(real, path, stat.S_IRUSR).st_size
-        if max_bytes is not None and size > max_bytes:
-            raise _error(errno.EFBIG, path)
-        return real.read_bytes()
+        with real.open("rb") as file:
+            return file.read(size if max_bytes is None else min(size, max_bytes))
 
     def write(self, path: str, content: bytes, *, executable: bool | None = None) -> None:
         """Create or overwrite a regular file. If `executable` is ``None``, an existing file keeps its permissions."""
@@ -102,7 +111,7 @@ class Files:
                 at = at.parent
         real = self._on_host(at)
         if real is None:
-            raise PermissionError(errno.EACCES, "Outside the workspace", path)
+            raise OutsideWorkspace(errno.EACCES, "Outside the workspace", path)
         return real
 
     def _on_host(self, path: PurePosixPath) -> Path | None:
@@ -132,43 +141,41 @@ class Files:
             os.lchown(real, self._uid, self._uid)
 
 
-def walk(top: Path, skipped_names: Collection[str] = ()) -> Iterator[tuple[str, os.stat_result | None]]:
+def walk(
+    top: Path, skipped_names: Collection[str] = (), *, is_changing: bool = False
+) -> Iterator[tuple[str, os.stat_result | None]]:
     """The relative path and status of everything below `top`, without following links.
 
-    A directory that can't be listed, for example because it is nested too deeply, comes once more with ``None``.
+    A directory that can't be listed, because it is locked or nested too deeply, comes once more with ``None``.
+
+    Args:
+        is_changing: whether a command is running. Otherwise, locked directories are unlocked for their owner.
     """
     rest = [""]
     while rest:
         prefix = rest.pop()
         try:
-            with os.scandir(f"{top}/{prefix}") as entries:
-                for entry in entries:
-                    if entry.name not in skipped_names and (found := _status(entry)) is not None:
-                        yield prefix + entry.name, found
-                        if stat.S_ISDIR(found.st_mode):
-                            _make_listable(entry.path, found)
-                            rest.append(f"{prefix}{entry.name}/")
-        except (FileNotFoundError, NotADirectoryError):
-            continue  # a running command has removed it
-        except OSError:
-            yield prefix, None
+            for entry, found in _entries(f"{top}/{prefix}", skipped_names):
+                yield prefix + entry.name, found
+                if stat.S_ISDIR(found.st_mode):
+                    if not is_changing and found.st_mode & _LISTABLE != _LISTABLE and os.geteuid() == found.st_uid:
+                        os.chmod(entry, stat.S_IMODE(found.st_mode) | _LISTABLE)
+                    rest.append(f"{prefix}{entry.name}/")
+        except OSError as error:
+            if error.errno in (errno.EACCES, errno.ENAMETOOLONG):
+                yield prefix, None
+            elif not (is_changing and error.errno in _REPLACED):
+                raise
 
 
-def _status(entry: os.DirEntry[str]) -> os.stat_result | None:
-    try:
-        return entry.stat(follow_symlinks=False)
-    except FileNotFoundError:
-        return None
-
-
-def _make_listable(path: str, found: os.stat_result) -> None:
-    """Let an ordinary user list a directory that a command has locked."""
-    if found.st_mode & _LISTABLE == _LISTABLE or os.geteuid() != found.st_uid:
-        return
-    with contextlib.ExitStack() as stack:
-        stack.callback(os.close, fd := os.open(path, os.O_PATH | os.O_NOFOLLOW))
-        if os.path.samestat(os.fstat(fd), found):  # a running command may have put a link into the path
-            os.chmod(f"/proc/self/fd/{fd}", stat.S_IMODE(found.st_mode) | _LISTABLE)
+def _entries(directory: str, skipped_names: Collection[str]) -> Iterator[tuple[os.DirEntry[str], os.stat_result]]:
+    with os.scandir(directory) as entries:
+        for entry in entries:
+            if entry.name not in skipped_names:
+                try:
+                    yield entry, entry.stat(follow_symlinks=False)
+                except FileNotFoundError:
+                    continue  # a running command has removed it
 
 
 def _check(real: Path, path: str, permission: int) -> os.stat_result:
