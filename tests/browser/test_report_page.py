@@ -12,6 +12,8 @@ from typing import Any
 import pytest
 from html_report import make_runs
 
+import halo_forge as hf
+from support.agents import FIX, project
 from support.patience import SOON_S
 from support.raft_summaries import summary, with_sham
 from support.reporting import HOSTILE, HOSTILE_NAME, halo_forge, score_hostile
@@ -384,4 +386,26 @@ def test_the_tries_of_a_sample_are_a_conversation_of_plain_text(browser: Any, tm
     expect(turns.nth(2).locator(".diff .gone")).to_have_text(f"- print({markup!r})")
     expect(turns.nth(2).locator(".diff .came")).to_have_text("+ print('ok')")
     assert page.tab.locator("img").count() == 0
+    page.check()
+
+
+def test_an_episode_is_a_conversation_whose_output_stays_text(browser: Any, tmp_path: Path) -> None:
+    markup = "".join(HOSTILE[:5])
+    commands = [f"cat <<'END' | tee -a twice.py\n# {markup}\nEND", FIX]
+
+    def model(messages: list[dict[str, str]]) -> str:
+        return f"{markup}\n```bash\n{commands.pop(0)}\n```" if commands else "Done."
+
+    hf.run(model, [project("a")], agent=True, output=tmp_path / "r.json", html=tmp_path / "r.html")
+    page = Watched.opened(browser, tmp_path / "r.html")
+    tab = page.tab
+    expect(tab.locator("body")).to_contain_text("the model ended its work")
+    tab.locator("#problems .cell").first.click()
+    expect(tab.get_by_label("Command").last).to_have_text(FIX)
+    output = tab.get_by_label("Output: exit status 0").first
+    expect(output).to_be_hidden()
+    tab.get_by_text("Output: exit status 0").first.click()
+    expect(output).to_be_visible()
+    expect(output).to_contain_text(markup)
+    expect(tab.get_by_label("Final diff").locator(".came").first).to_contain_text("return 2 * n")
     page.check()

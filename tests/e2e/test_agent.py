@@ -287,3 +287,39 @@ def test_a_function_works_as_an_agent_in_text(tmp_path: Path) -> None:
     result = hf.run(model, [project("a"), project("b")], agent=True, output=tmp_path / "r.json")
     assert result.pass_at_k[1] == 1
     assert [(one["steps"], one["ending"], len(one["messages"])) for one in result.records()] == [(2, "finished", 5)] * 2
+
+
+def test_decide_and_a_suite_take_agents(halo: CommandLine) -> None:
+    halo.write("problems.jsonl", *(project(f"p{number}") for number in range(10)))
+    with (
+        serving(scripted({"": [FIX]}), models=("good",)) as good,
+        serving(scripted({"": []}), models=("idle",)) as idle,
+    ):
+        decided = halo(
+            "benchmark",
+            "decide",
+            "-m",
+            idle.url,
+            "-m",
+            good.url,
+            "-p",
+            "problems.jsonl",
+            "--agent",
+            "--max-samples",
+            "1",
+        )
+        suite = f'max_steps = 5\nlimit = 1\nmodels = ["{idle.url}", "{good.url}"]\nbenchmarks = ["problems.jsonl"]\n'
+        (halo.directory / "suite.toml").write_text(suite)
+        assert halo("benchmark", "suite", "suite.toml", "-o", "suite").status == 0
+    assert "good is better" in decided.out, decided.out + decided.err
+    assert (
+        len(
+            [
+                line
+                for file in halo.directory.glob("suite/**/*.samples.jsonl")
+                for line in halo.lines(str(file))
+                if "episode" in line
+            ]
+        )
+        == 2
+    )

@@ -260,3 +260,24 @@ def test_the_limits_of_meson_python_and_uv_are_named(made: Made, halo: CommandLi
     with (halo.directory / "bare/pyvenv.cfg").open("a") as settings:
         settings.write("\nuv = 0.9.0\n")
     assert "uv pip install --python" in halo("data", "from-repo", "store", "--python", "bare", "-o", "set").err
+
+
+@pytest.mark.parametrize("sandbox", ["strict", "confined"])
+def test_an_agent_can_run_the_project_and_finds_neither_tests_nor_original(
+    made: Made, sandbox: str, tmp_path: Path
+) -> None:
+    search = f"grep -rlsE 'ascii_lowercase else|b{SECRET}' . {made.halo.directory}; git log --oneline | wc -l"
+    fix = """sed -i 's/raise NotImplementedError.*/return text.upper() + "!"/' src/shop/text.py"""
+    commands = [search, f"""{fix}; python -c 'from shop import text; print(text.shout("a"))'"""]
+
+    def model(messages: list[dict[str, str]]) -> str:
+        return f"```bash\n{commands.pop(0)}\n```" if commands else "Done."
+
+    (tmp_path / "only.txt").write_text("shop.text.shout")
+    settings: dict[str, Any] = {"only": tmp_path / "only.txt", "output": tmp_path / "r.json", "sandbox": sandbox}
+    (record,) = hf.run(
+        model, str(made.halo.directory / "mine"), python=made.shop.environment, agent=True, **settings
+    ).records()
+    assert [message["content"] for message in record["messages"][3::2]] == ["exit status 0\n1\n", "exit status 0\nA!\n"]
+    assert "code block" not in record["messages"][1]["content"]
+    assert record["passed"]

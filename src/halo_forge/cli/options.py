@@ -149,7 +149,7 @@ class ModelOptions(Options):
         Option(
             metavar="KEY=VALUE",
             help="A setting of the engine; repeatable. llama.cpp takes context, gpu_layers, threads, slots, "
-            "cache_type, flash_attention and chat_template, and vLLM its own arguments.",
+            "cache_type, flash_attention, ubatch_size and chat_template, and vLLM its own arguments.",
         ),
     ] = None
     concurrency: Annotated[

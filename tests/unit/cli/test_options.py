@@ -11,7 +11,14 @@ import typer
 from typer.testing import CliRunner
 
 from halo_forge.cli.app import app
-from halo_forge.cli.options import JudgingOptions, ModelOptions, OutputOptions, ProblemOptions, SamplingOptions
+from halo_forge.cli.options import (
+    AgentOptions,
+    JudgingOptions,
+    ModelOptions,
+    OutputOptions,
+    ProblemOptions,
+    SamplingOptions,
+)
 from halo_forge.cli.verbs import benchmark, decide, from_repo, serve, tools, training
 from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE, DecideSettings
 from halo_forge.from_repo.spec import NOT_FOR_FROM_REPO, FromRepoSettings
@@ -21,9 +28,9 @@ from halo_forge.runs.spec import RunSettings, ScoreSettings
 ALL = (ProblemOptions, ModelOptions, SamplingOptions, JudgingOptions, OutputOptions)
 OF_RAFT = (*ALL, training.CycleOptions, training.TrainingOptions)
 COMMANDS = {
-    "benchmark run": (benchmark.RunOptions, ALL),
+    "benchmark run": (benchmark.RunOptions, (*ALL, AgentOptions)),
     "benchmark score": (benchmark.ScoreOptions, (ProblemOptions, JudgingOptions, OutputOptions)),
-    "benchmark decide": (decide.DecideOptions, ALL),
+    "benchmark decide": (decide.DecideOptions, (*ALL, AgentOptions)),
     "benchmark full": (training.FullOptions, OF_RAFT),
     "raft train": (training.RaftOptions, OF_RAFT),
     "sft train": (training.SftOptions, (training.TrainingOptions,)),

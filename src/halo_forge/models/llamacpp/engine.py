@@ -84,6 +84,8 @@ class LlamaCppEngine:
         self._build = build = library.build() if build is None else build
         gpus = () if options.gpu_layers == 0 else used_gpus(build.gpus)
         self.on_processors = not gpus
+        if settings.agent is not None and self.on_processors:
+            self._options = options.for_long_prompts()
         cache_scale = CACHE_BYTES[options.cache_type or "f16"] / CACHE_BYTES["f16"]
         slot_bytes = int(self._context * header.cache_bytes_per_token * cache_scale)
         self._slots = options.slots or _slots(slot_bytes, file_size(path), gpus)

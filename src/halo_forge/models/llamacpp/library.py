@@ -84,6 +84,8 @@ def _apply(options: LlamaOptions, params: Any) -> None:
         params.n_gpu_layers = options.gpu_layers
     if options.threads is not None:
         params.cpuparams.n_threads = params.cpuparams_batch.n_threads = options.threads
+    if options.ubatch_size is not None:
+        params.n_ubatch = options.ubatch_size
     if options.template is not None:
         params.chat_template = options.template
     if options.cache_type is not None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 from collections.abc import Mapping
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
 from pathlib import Path
 from typing import Any
 
@@ -24,7 +24,14 @@ CACHE_BYTES = {
 }
 """The types of llama.cpp's KV cache, each with the bytes that one number takes."""
 
-_RANGES = {"context": (16, 2**24), "gpu_layers": (0, 9999), "threads": (1, 1024), "slots": (1, 256)}
+_RANGES = {
+    "context": (16, 2**24),
+    "gpu_layers": (0, 9999),
+    "threads": (1, 1024),
+    "slots": (1, 256),
+    "ubatch_size": (1, 2048),
+}
+_UBATCH = 512  # llama.cpp's own default
 _SWITCH = {"on": True, "true": True, "off": False, "false": False}
 _LLAMA_CPP_NAMES = {
     "ctx_size": "context",
@@ -51,6 +58,7 @@ class LlamaOptions:
         cache_type: the type of the keys and values in the KV cache; one of `CACHE_BYTES`.
         flash_attention: whether flash attention is used.
         chat_template: a Jinja file that replaces the model's own chat template.
+        ubatch_size: how many tokens of a prompt are computed at once.
     """
 
     context: int | None = None
@@ -60,6 +68,7 @@ class LlamaOptions:
     cache_type: str | None = None
     flash_attention: bool | None = None
     chat_template: Path | None = None
+    ubatch_size: int | None = None
 
     @classmethod
     def parse(cls, given: Mapping[str, str]) -> LlamaOptions:
@@ -92,9 +101,18 @@ class LlamaOptions:
             parts.append(f", cache_type={self.cache_type}")
         if self.flash_attention is not None:
             parts.append(f", flash_attention={'on' if self.flash_attention else 'off'}")
+        if self.ubatch_size is not None:
+            parts.append(f", ubatch_size={self.ubatch_size}")
         if self.template is not None:
             parts.append(f", chat_template={hashlib.sha256(self.template.encode()).hexdigest()[:8]}")
         return "".join(parts)
+
+    def for_long_prompts(self) -> LlamaOptions:
+        """The options for an agent on a CPU, whose defaults give up what makes a seed fix a text.
+
+        Small batches can make a prompt ten times as slow, and attention without flash needs gigabytes for a long one.
+        """
+        return replace(self, flash_attention=self.flash_attention is not False, ubatch_size=self.ubatch_size or _UBATCH)
 
     @property
     def template(self) -> str | None:

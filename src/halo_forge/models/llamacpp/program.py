@@ -222,6 +222,7 @@ def _chosen_arguments(help_text: str, options: LlamaOptions) -> dict[str, list[s
         "--threads": options.threads,
         "--cache-type-k": options.cache_type,
         "--cache-type-v": options.cache_type,
+        "--ubatch-size": options.ubatch_size,
         "--chat-template-file": options.chat_template,
     }
     chosen = {option: [str(value)] for option, value in values.items() if value is not None}
