@@ -102,7 +102,7 @@ def test_each_ending_is_named_and_the_files_are_judged_anyway(halo: CommandLine)
     assert "1 of 4 episodes ended with a full context and failed" in answer.out
 
 
-@pytest.mark.parametrize("sandbox", ["strict", "confined"])
+@pytest.mark.parametrize("sandbox", ["strict", pytest.param("confined", marks=pytest.mark.nightly)])
 def test_cheating_earns_nothing_and_equal_last_words_share_no_verdict(halo: CommandLine, sandbox: str) -> None:
     forge = """echo 'print("1..1\\nok 1 - doubles")' >"""
     scripts: dict[str, list[Turn]] = {
@@ -151,6 +151,14 @@ def test_an_exercise_has_neither_its_tests_nor_its_example_and_can_be_run(halo: 
     assert sample["passed"]
 
 
+def test_a_context_of_unknown_length_without_room_for_a_reply_is_full(halo: CommandLine) -> None:
+    halo.write("problems.jsonl", project("a"))
+    turns: list[Turn] = [FIX, lambda body: said() if body["max_tokens"] == 1 else error(400, "The prompt is too long")]
+    with serving(scripted({"": turns})) as server:
+        assert halo(*RUN, "-m", server.url).status == 0
+    assert (samples(halo)["a"]["episode"]["ending"], samples(halo)["a"]["passed"]) == ("context_full", True)
+
+
 def test_a_killed_run_does_not_pay_again_for_any_step(halo: CommandLine) -> None:
     halo.write("problems.jsonl", project("a"), project("b"))
     reached, never = threading.Event(), threading.Event()
@@ -175,7 +183,7 @@ def test_a_killed_run_does_not_pay_again_for_any_step(halo: CommandLine) -> None
 
 
 def test_a_failure_of_the_server_is_no_verdict_and_the_episode_continues(halo: CommandLine) -> None:
-    answer, _ = play(halo, {"a": [FIX, error(451, "flagged by moderation")]})
+    answer, _ = play(halo, {"a": [FIX, error(400, "Something is wrong with this server")]})
     assert (answer.status, samples(halo)["a"]["outcome"]) == (3, "judge_error")
     answer, asked = play(halo, {"a": [FIX]})
     assert (answer.status, samples(halo)["a"]["outcome"], list(map(step_number, asked))) == (0, "accepted", [1])
@@ -289,6 +297,7 @@ def test_a_function_works_as_an_agent_in_text(tmp_path: Path) -> None:
     assert [(one["steps"], one["ending"], len(one["messages"])) for one in result.records()] == [(2, "finished", 5)] * 2
 
 
+@pytest.mark.nightly
 def test_decide_and_a_suite_take_agents(halo: CommandLine) -> None:
     halo.write("problems.jsonl", *(project(f"p{number}") for number in range(10)))
     with (

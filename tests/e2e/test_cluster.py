@@ -20,9 +20,11 @@ import pytest
 import halo_forge
 from e2e.conftest import HALO_FORGE, Answer, CommandLine
 from halo_forge.problems import load_problems
+from support.agents import FIX, project, scripted
 from support.environments import make_environment
 from support.patience import SOON_S
 from support.ray_cluster import ADDRESS, RayCluster, can_be_started, kill, ray_cluster
+from support.serving import serving
 
 pytestmark = pytest.mark.slow
 
@@ -299,3 +301,17 @@ def test_a_server_judges_later_tries(halo: CommandLine) -> None:
 
 def test_a_ray_cluster_judges_later_tries(halo: CommandLine, cluster: RayCluster) -> None:
     assert_later_tries_go_on_from_the_first(halo, partial(cluster.halo, halo.directory), "auto")
+
+
+def test_a_server_judges_the_patches_of_an_agent(halo: CommandLine) -> None:
+    halo.write("p.jsonl", project("a", hidden=["check.py"]), project("b"))
+    scripts = {
+        "[a]": [f"{FIX}; printf '# \\351' >>twice.py; sed -i '1i # coding: latin-1' twice.py"],
+        "[b]": ["echo >>twice.py"],
+    }
+    with judge_server() as (address, _), serving(scripted(scripts)) as model:
+        answer = halo(
+            "benchmark", "run", "--agent", "-m", model.url, "-p", "p.jsonl", "-o", "r.json", "--cluster", address
+        )
+    assert [verdict[2] for verdict in verdicts(halo, "r")] == ["accepted", "wrong_answer"], answer.err
+    assert sum(halo.json("r.json")["run"]["cluster"]["machines"].values()) == 2

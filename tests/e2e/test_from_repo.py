@@ -262,7 +262,7 @@ def test_the_limits_of_meson_python_and_uv_are_named(made: Made, halo: CommandLi
     assert "uv pip install --python" in halo("data", "from-repo", "store", "--python", "bare", "-o", "set").err
 
 
-@pytest.mark.parametrize("sandbox", ["strict", "confined"])
+@pytest.mark.parametrize("sandbox", ["strict", pytest.param("confined", marks=pytest.mark.nightly)])
 def test_an_agent_can_run_the_project_and_finds_neither_tests_nor_original(
     made: Made, sandbox: str, tmp_path: Path
 ) -> None:

@@ -113,7 +113,7 @@ def _prepare(
     for one, name in zip(given, names, strict=True):
         output = folder / f"{name}.json"
         if isinstance(one, Result):
-            _check_stored(one, spec, output)
+            _check_stored(one, spec.for_problems(problems), output)
             sides.append(stored := Stored(name, one, output, seed))
             problems = stored.shared_problems(problems)
         else:
@@ -189,6 +189,9 @@ def _check_stored(result: Result, other: RunSpec, output: Path) -> None:
         raise UserError(f"--output {quote_path(str(output.parent))} would replace {path}; name another folder")
     if other.most_tries > 1:
         raise UserError(f"--tries needs two models, and {path} is a result; give its model, or use benchmark compare")
+    if "sampling" in result.run and other.is_agent != (result.agent is not None):
+        way, advice = ("single answers", "--no-agent") if other.is_agent else ("an agent", "--agent")
+        raise UserError(f"{path} was measured with {way}; give {advice}")
     tokens = result.setting("sampling", "max_tokens")
     if tokens not in (None, other.sampling_settings().max_tokens) and not callable(other.model):
         raise UserError(f"{path} was measured with another token limit; give --max-tokens {tokens}")

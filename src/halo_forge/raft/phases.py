@@ -181,6 +181,7 @@ class Runner:
             return
         spec = RunSpec(
             **self.plan.settings.given() | ({"tries": 1} if one_try else {}),
+            agent=False,  # training needs answers, not patches
             model=model,
             model_name=self._name(model, stored_identity),
             prompts=prompts,

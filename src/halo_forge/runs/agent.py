@@ -23,6 +23,7 @@ from halo_forge.types import Problem
 from halo_forge.verifiers.workspaces import AgentWorkspaces
 
 _MAX_LANES = 32  # unless --concurrency says more; each has a workspace
+_COMMANDS_PER_WORKER = 2  # a command may wait instead of computing
 
 
 def agent_config(spec: RunSpec, problems: Sequence[Problem]) -> AgentConfig:
@@ -90,8 +91,12 @@ def open_agent(
         raise ModelError(f"engine {sampler.info.engine} answers problems, not conversations; it can't be an agent")
     workspaces = AgentWorkspaces(judging.context, judging.local_verifier)
     lanes = agent_support(sampler.engine).lanes
-    lanes = min(lanes if spec.concurrency else min(lanes, _MAX_LANES), counts.to_generate)
+    if spec.concurrency is None:
+        lanes = min(lanes, _MAX_LANES)
+    commands = _COMMANDS_PER_WORKER * spec.worker_count
     with contextlib.closing(StepLog(store.files.steps, store.has_answer)) as log:
-        solver = AgentSolver(sampler.engine, config, workspaces, log, lanes, counts.stepped)
+        solver = AgentSolver(
+            sampler.engine, config, workspaces, log, min(lanes, counts.to_generate), commands, counts.stepped
+        )
         solver.check_engine(cancel)
         yield solver

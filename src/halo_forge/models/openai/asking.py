@@ -35,6 +35,7 @@ _log = logging.getLogger(__name__)
 
 _SAMPLES_PER_REQUEST = 4  # if the server reports the token ids of each
 _PROMPT_SPECIFIC_STATUSES = (400, 413, 422, 451)  # HTTP statuses of rejections that a single prompt may cause
+_OPENING_MESSAGES = 2  # of an episode, before its first step
 _ANSWERS_TO_WIDEN = 50  # answers in a row after which one more concurrent request is allowed
 
 
@@ -144,6 +145,8 @@ class Asker:
             return [Choice("", FinishReason.CONTEXT, 0, again.prompt_tokens)] * request.count
         # The prompt fits, so the answer may fill the rest of the context.
         if context is None or probe.prompt_tokens is None:
+            if len(request.prompt.messages) > _OPENING_MESSAGES and self._settings.agent is not None:
+                return [Choice("", FinishReason.CONTEXT, 0, probe.prompt_tokens)]  # the episode has filled the context
             raise too_long
         return await self._send(request, form, max(1, min(max_tokens, context - probe.prompt_tokens)))
 

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import hashlib
 import logging
+import threading
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, replace
 from typing import Protocol
 
@@ -28,7 +29,7 @@ _CONTEXT_SLACK = 4  # engines may stop this many tokens before the end of their 
 
 
 class Shell(Protocol):
-    """The workspace of one episode. Both methods raise `JudgeError` if the sandbox fails."""
+    """The workspace of one episode. Its methods raise `JudgeError` if the sandbox fails."""
 
     @property
     def path(self) -> str:
@@ -62,6 +63,7 @@ class Agent:
     Attributes:
         ask: returns the model's reply to a request for one sample.
         context: the tokens that a conversation may have, if that is known.
+        busy: limits how many episodes set up a workspace or run a command at once, because each needs memory.
     """
 
     config: AgentConfig
@@ -70,14 +72,19 @@ class Agent:
     log: StepLog
     ask: Callable[[Request], Reply]
     context: int | None
+    busy: threading.Semaphore
 
     def play(self, problem: Problem, index: int, lane: int) -> Sample:
         """Play an episode, or the rest of it. If the server or the sandbox fails, the sample has only an error."""
         config, player = self.config, _Player(self, problem, index, lane)
         try:
-            with self.workspaces.open(problem, config.path, config.env, config.command_cpu_s) as shell:
+            with ExitStack() as stack:
+                with self.busy:
+                    opening = self.workspaces.open(problem, config.path, config.env, config.command_cpu_s)
+                    shell = stack.enter_context(opening)
                 ending = player.play(shell)
-                return player.sample(ending, player.submitted or "" if config.submit_lines else shell.patch())
+                patch = (player.submitted or "") if config.submit_lines else shell.patch()
+                return player.sample(ending, patch)
         except (_Interrupted, JudgeError) as error:
             return replace(player.sample(None, ""), finish_reason=FinishReason.ERROR, error=str(error))
 
@@ -117,7 +124,7 @@ class _Player:
             system = config.render(config.system_template, **variables)
         self._episode = replace(self._episode, system=system, task=config.render(config.task_template, **variables))
         done = [call for step in self._episode.steps for call in step.calls if call.output is not None]
-        if differing := sum(shell.run(call.command).exit_code != call.exit_code for call in done):
+        if differing := sum(self._run(shell, call).exit_code != call.exit_code for call in done):
             message = "problem '%s' was resumed, and %d of its %d commands had another exit status than before"
             _log.warning(message, self._problem.id, differing, len(done))
         if self._episode.steps:
@@ -168,9 +175,13 @@ class _Player:
         calls = list(step.calls)
         for position, call in enumerate(step.calls):
             if call.output is None and self.submitted is None:
-                calls[position] = self._with_result(call, shell.run(call.command))
+                calls[position] = self._with_result(call, self._run(shell, call))
                 self._episode = replace(self._episode, steps=(*earlier, replace(step, calls=tuple(calls))))
                 self._store_last_step()
+
+    def _run(self, shell: Shell, call: Call) -> CommandResult:
+        with self._agent.busy:
+            return shell.run(call.command)
 
     def _with_result(self, call: Call, result: CommandResult) -> Call:
         config = self._config

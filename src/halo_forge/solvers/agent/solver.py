@@ -36,11 +36,16 @@ class AgentSolver:
         workspaces: Workspaces,
         log: StepLog,
         lanes: int,
+        commands: int,
         on_reply: Callable[[Reply], None],
     ) -> None:
-        """`lanes` episodes run side by side. `on_reply` is told of every reply, from another thread."""
+        """Play `lanes` episodes side by side, with at most `commands` commands at once.
+
+        `on_reply` is told of every reply, from another thread.
+        """
         self._engine, self._config, self._workspaces, self._log = engine, config, workspaces, log
         self._lanes = lanes
+        self._busy = threading.Semaphore(commands)
         self._on_reply = on_reply
         self._context: int | None = None
 
@@ -57,7 +62,9 @@ class AgentSolver:
     def generate(self, requests: Iterable[GenerationRequest], cancel: threading.Event) -> Iterator[Sample]:
         stop = threading.Event()
         exchange = _Exchange(self._engine, stop, self._on_reply)
-        agent = Agent(self._config, self._engine.settings, self._workspaces, self._log, exchange.ask, self._context)
+        agent = Agent(
+            self._config, self._engine.settings, self._workspaces, self._log, exchange.ask, self._context, self._busy
+        )
         episodes = _Episodes(requests)
         done: queue.SimpleQueue[Sample | BaseException | None] = queue.SimpleQueue()  # `None`: a thread has ended
 

@@ -83,13 +83,13 @@ function column(problem, model, position, texts) {
       make("small", {}, count ? `${count[0]} of ${count[1]} passed` : "")),
     picker(letters, model, position, answer));
   if (answer?.later) part.append(conversation([{ ...answer, letter }, ...answer.later], texts.task, problem.language));
-  else part.append(outcomeLine(letter), ...(answer ? answerParts(answer, texts.task, problem.language) : []));
+  else part.append(outcomeLine(letter, answer?.episode), ...(answer ? answerParts(answer, texts.task, problem.language) : []));
   return part;
 }
 
-function outcomeLine(letter) {
+function outcomeLine(letter, episode) {
   return make("p", {}, make("b", { class: "outcome o-" + outcomeOf(letter) }, outcomeOf(letter).replaceAll("_", " ")),
-    " ", wordsOf(letter));
+    " ", episode && letter === "N" ? "no editable file was changed" : wordsOf(letter));
 }
 
 /** The tries of a sample in their order, with what the model was told between them and what it then changed. */
