@@ -91,7 +91,7 @@ def read_report(data: JSONObject, source: Source) -> Result:
 def read_logs(folder: str) -> Result | None:
     """The result of a folder with the grader's ``INSTANCE/report.json`` files; ``None`` if it has none."""
     verdicts = {}
-    for file in sorted(Path(folder).glob(f"*__*/{REPORT}")):
+    for file in sorted(Path(folder).glob(f"*__*[0-9]/{REPORT}")):
         source = Source(str(file), ResultFileError)
         with open_file(str(file), source) as stream:
             data = parse_object(read_text(stream, source), source)

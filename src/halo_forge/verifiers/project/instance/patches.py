@@ -22,6 +22,7 @@ from halo_forge.verifiers.base import failure
 from halo_forge.verifiers.extract.blocks import find_fences
 from halo_forge.verifiers.project import own_tests
 from halo_forge.verifiers.project.changes import BadEdit
+from halo_forge.verifiers.project.command import encoded
 from halo_forge.verifiers.project.instance import script
 from halo_forge.verifiers.project.instance.checkout import ENTER, GIT, LIMITS, Tools, read_archive
 
@@ -100,7 +101,7 @@ def apply(patch: str, git: Mapping[str, bytes], tools: Tools) -> Applied:
     Raises:
         BadEdit: it can't be applied.
     """
-    content = _encoded(patch)
+    content = encoded(patch)
     if len(content) > MAX_PATCH_BYTES:
         raise BadEdit(f"the patch has more than {MAX_PATCH_BYTES // 1024**2} MB")
     execution = tools.run(_APPLY, files={**git, "patch": content}, limits=_LIMITS)
@@ -173,10 +174,3 @@ def belonging_to_tests(instance: Instance, test_script: str, applied: Applied) -
 
 def _text(content: bytes) -> str:
     return content.decode(errors="replace")
-
-
-def _encoded(patch: str) -> bytes:
-    try:
-        return patch.encode(errors="surrogateescape")
-    except UnicodeEncodeError:
-        return patch.encode(errors="replace")
