@@ -11,11 +11,12 @@ patch, making the tree, the script, and halo-forge's own work.
 from __future__ import annotations
 
 import argparse
+import contextlib
 import subprocess
 import tempfile
-import time
-from collections.abc import Callable
 from pathlib import Path
+
+import psutil
 
 from halo_forge._util.cache import directory_bytes
 from halo_forge.dependencies.swe_bench import cache
@@ -23,8 +24,7 @@ from halo_forge.errors import JudgeError
 from halo_forge.problems import load_problems
 from halo_forge.project import Instance
 from halo_forge.runs.inputs import read_ids
-from halo_forge.sandbox.base import Command, Sandbox
-from halo_forge.types import Execution, Sample, SampleForm
+from halo_forge.types import Sample, SampleForm
 from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.opening import OpenJudge, open_judge
 from halo_forge.verifiers.project.instance import checkout, script
@@ -39,7 +39,7 @@ def bare_seconds(prepared: Prepared, *, with_bytecode: bool) -> float:
     """The CPU time of the test command alone."""
     archives = prepared.archives()
     if not with_bytecode:
-        archives.pop(checkout.BYTECODE, None)
+        archives[checkout.FILES] = (prepared.directory / checkout.FILES).read_bytes()
     timed = script.adapted(prepared.script, without=prepared.recipe.install).replace("exec >&9 2>&9", "times >&9")
     timed = timed.replace('printf "ended %s', 'times >&9; printf "ended %s')
     with tempfile.TemporaryDirectory() as directory:
@@ -62,24 +62,20 @@ def _seconds(line: str) -> float:
 
 
 def judged_seconds(judge: OpenJudge, instance: Instance) -> float:
-    """The CPU time of a verdict on the gold patch, in the sandbox and outside it."""
-    spent: list[float] = []
-    sandbox: Sandbox = judge.sandbox
-    run: Callable[[Command], Execution] = sandbox.run
-
-    def counting(command: Command) -> Execution:
-        execution = run(command)
-        spent.append(execution.cpu_s)
-        return execution
-
-    sandbox.run = counting
-    started = time.process_time()
+    """The CPU time of a verdict on the gold patch, in all processes of halo-forge."""
+    started = _cpu_of_all_processes()
     verdict = instances(judge).verify(instance, Sample(instance.name, 0, instance.gold, SampleForm.PATCH))
-    own = time.process_time() - started
-    sandbox.run = run
     if not verdict.passed:
         raise JudgeError(f"the gold patch is flaky: {verdict.detail}")
-    return own + sum(spent)
+    return _cpu_of_all_processes() - started
+
+
+def _cpu_of_all_processes() -> float:
+    total = 0.0
+    for process in (psutil.Process(), *psutil.Process().children(recursive=True)):
+        with contextlib.suppress(psutil.NoSuchProcess):
+            total += sum(process.cpu_times()[:4])  # with the children that it has waited for
+    return total
 
 
 def instances(judge: OpenJudge) -> InstanceVerifier:

@@ -75,6 +75,7 @@ def answers(shapes: Shapes) -> dict[str, tuple[str | None, str]]:
         "deletes, renames and is binary": (shapes.patch(moved), "accepted"),
         "needs fuzz": (far_off, "accepted"),
         "also breaks the tests": (shapes.patch({**fixed, "tests/test_shapes.py": "broken("}), "accepted"),
+        "links a directory": (shapes.patch({**fixed, "outside": Path("/etc")}), "accepted"),
         "null": (None, "no_code"),
         "empty": ("", "no_code"),
         "prose": ("I fixed it.", "bad_edit"),

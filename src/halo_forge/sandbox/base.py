@@ -176,6 +176,8 @@ class Command:
         streams: the reading end of one pipe and the writing end of another, which become standard input and output in
             place of `stdin` and `Execution.stdout`. The caller closes them after the run.
         merge_stderr: whether standard error goes to standard output, as with ``2>&1``.
+        archive: the name of one of `files` that is gzipped tar archives, one after another. A sandbox in which creating
+            files is slow unpacks it into `WORKDIR` in its place. So the command has to unpack it if it finds it.
     """
 
     argv: tuple[str, ...]
@@ -192,6 +194,7 @@ class Command:
     streams: tuple[int, int] | None = None
     hidden: tuple[Path, ...] = ()
     merge_stderr: bool = False
+    archive: str | None = None
 
     @property
     def input(self) -> bytes | tuple[int, int]:

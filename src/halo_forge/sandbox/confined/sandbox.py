@@ -108,6 +108,10 @@ class ConfinedSandbox:
             assert isinstance(zygote, ConfinedZygote)
             try:
                 fds = Descriptors(command, stack)
+                if command.archive is not None and speedups_enabled():
+                    files = dict(command.files)
+                    zygote.unpack(files.pop(command.archive))
+                    command = replace(command, files=files)
             except OSError as error:
                 raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             fork = ConfinedProcess(zygote, command, kind, fds)

@@ -10,6 +10,7 @@ import ctypes
 import errno
 import os
 import stat
+import time
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from halo_forge.sandbox.zygote.confinement import PR_SET_SECUREBITS, SECBIT_NO_S
 
 _PR_SET_PDEATHSIG, _PR_GET_PDEATHSIG, _PR_GET_DUMPABLE, _PR_SET_DUMPABLE, _PR_GET_SECUREBITS = 1, 2, 3, 4, 27
 _BLOCK_BYTES = 512
+_MANY_FILES, _PAUSE_IN_SCANS, _MAX_PAUSE_S = 500, 100, 5.0
 _libc = ctypes.CDLL(None)
 
 
@@ -29,6 +31,9 @@ class ConfinedGauge(Gauge):
         self._directories = directories
         self._max_bytes = max_bytes
         self._uid = uid
+        self._files = self._bytes = 0  # at the last scan
+        self._free = (0, 0)  # bytes and inodes of the file system then
+        self._next_scan = 0.0
 
     def memory_mb(self, pids: Collection[int]) -> float:
         with reading_as(self._uid):
@@ -40,12 +45,24 @@ class ConfinedGauge(Gauge):
         try:
             device = self._directories[0].stat().st_dev
             files = [found for found in opened if found.st_nlink == 0 and found.st_dev == device]
-            files += _files_below(self._directories)
+            self._scan_if_needed()
         except OSError as error:
             self.has_too_many_files = error.errno == errno.ENAMETOOLONG  # files that deep could not be measured
             return 0.0
-        self.has_too_many_files = sum(found.st_blocks for found in files) * _BLOCK_BYTES > self._max_bytes
-        return len(files) * proc.INODE_MB + sockets * proc.SOCKET_MB
+        self.has_too_many_files = self._bytes + sum(found.st_blocks for found in files) * _BLOCK_BYTES > self._max_bytes
+        return (self._files + len(files)) * proc.INODE_MB + sockets * proc.SOCKET_MB
+
+    def _scan_if_needed(self) -> None:
+        """Add up the files. For a large tree that is slow, so it waits unless the disk's free space shows growth."""
+        disk, (free_bytes, free_inodes) = os.statvfs(self._directories[0]), self._free
+        free = disk.f_bfree * disk.f_frsize, disk.f_ffree
+        may_be_full = self._bytes + free_bytes - free[0] > self._max_bytes
+        has_doubled = free_inodes - free[1] > self._files
+        if self._files < _MANY_FILES or may_be_full or has_doubled or time.monotonic() >= self._next_scan:
+            started = time.thread_time()
+            blocks = [found.st_blocks for found in _files_below(self._directories)]
+            self._files, self._bytes, self._free = len(blocks), sum(blocks) * _BLOCK_BYTES, free
+            self._next_scan = time.monotonic() + min(_MAX_PAUSE_S, _PAUSE_IN_SCANS * (time.thread_time() - started))
 
 
 def open_files(pids: Collection[int], uid: int | None) -> Collection[os.stat_result]:

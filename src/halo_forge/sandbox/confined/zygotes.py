@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import functools
 import os
 import secrets
@@ -12,12 +13,13 @@ import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, ResourceLimits, Volume, Zygote
 from halo_forge.sandbox.confined import calls, mounts
 from halo_forge.sandbox.confined.directory import ROLES, ZygoteDirectory
-from halo_forge.sandbox.environment import environment, max_rlimits, prlimit_command
+from halo_forge.sandbox.environment import PATH, environment, find_tool, input_file, max_rlimits, prlimit_command
 from halo_forge.sandbox.spawned import start_process
 from halo_forge.sandbox.zygote.host import RunningZygote
 from halo_forge.sandbox.zygote.job import ForkedProcess
@@ -51,6 +53,22 @@ class ConfinedZygote(RunningZygote):
 
     writable: Sequence[Path] = ()
     answer_timeout_s: float = _CLEAN_UP_TIMEOUT_S
+
+    def unpack(self, archive: bytes) -> None:
+        """Unpack `Command.archive` for the next job. Under the monitor, that would take ten times as long.
+
+        GNU tar writes nothing outside its directory, and makes links that could lead out of it last.
+
+        Raises:
+            OSError: it failed.
+        """
+        argv = [find_tool("tar"), "--extract", "--gzip", "--ignore-zeros", "--no-same-owner", "--file=-"]
+        user = {} if self.uid is None else {"user": self.uid, "group": self.uid, "extra_groups": []}
+        options: dict[str, Any] = {"cwd": self.workdir, "env": {"PATH": PATH}, "umask": 0o022, **user}
+        with contextlib.ExitStack() as stack:
+            done = subprocess.run(argv, stdin=input_file(archive, stack), capture_output=True, check=False, **options)
+        if done.returncode != 0:
+            raise OSError(errno.EIO, done.stderr.decode(errors="replace").partition("\n")[0])
 
     def close(self) -> None:
         """End the zygote. Its keeper process first gets time to end the job's processes."""

@@ -1,7 +1,7 @@
 """Installs an instance's commit once in the sandbox, stores it, and makes fresh trees of it for tests and agents.
 
-Three archives are stored: the git directory with that one commit, what installing added to the tree and to the layer
-(`halo_forge.dependencies.swe_bench.environments`), and bytecode. A fresh tree is checked out of the first.
+Four archives are stored: the git directory with that one commit, the files of the tree, the layer
+(`halo_forge.dependencies.swe_bench.environments`), and bytecode.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ from halo_forge.dependencies.swe_bench.recipes import Recipe
 from halo_forge.errors import JudgeError, last_line
 from halo_forge.project import Tree
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
-from halo_forge.sandbox.environment import PATH
+from halo_forge.sandbox.environment import PATH, speedups_enabled
 from halo_forge.types import Execution
 from halo_forge.verifiers.base import JudgeContext, failure
 from halo_forge.verifiers.project.instance import script
 from halo_forge.verifiers.repository.originals import Originals
 
-GIT, INSTALLED, BYTECODE = "git.tar", "installed.tar.gz", "bytecode.tar.gz"
+GIT, FILES, LAYER, BYTECODE = "git.tar", "files.tar.gz", "layer.tar.gz", "bytecode.tar.gz"
 OFFICIAL_TIMEOUT_S = 1800.0
 LIMITS = ResourceLimits(
     cpu_s=OFFICIAL_TIMEOUT_S,
@@ -54,20 +54,18 @@ _ENV = {
 
 # Each of these scripts starts in the tree. The files that it is given are in $TMPDIR.
 ENTER = f"""
-mkdir "$TMPDIR/testbed" && cd "$TMPDIR/testbed" || exit
+mkdir -p "$TMPDIR/testbed" && cd "$TMPDIR/testbed" || exit
 export TESTBED="$PWD" {LAYER_VARIABLE}="$TMPDIR/env" PATH="$TMPDIR/env/bin:$PATH"
 [ -z "$IMPORT_FROM_TREE" ] || export PYTHONPATH="$PWD:$PWD/src"
 """
-# All files of the commit get one old date. So the stored bytecode fits them, and builds see only an answer's as new.
 UNPACK = f"""
-tar -xof "$TMPDIR/{GIT}" && git read-tree -u --reset HEAD || exit
-find . -path ./.git -prune -o -type f -exec touch -d @1600000000 {{}} + || exit
-tar -xozf "$TMPDIR/{INSTALLED}" -C "$TMPDIR" && tar -xof "$TMPDIR/env/tree.tar" || exit
-[ ! -f "$TMPDIR/{BYTECODE}" ] || tar -xozf "$TMPDIR/{BYTECODE}" || exit
+[ ! -f "$TMPDIR/{FILES}" ] || tar -xozif "$TMPDIR/{FILES}" --strip-components=1 || exit
+tar -xof "$TMPDIR/{GIT}" && git read-tree HEAD && tar -xozf "$TMPDIR/{LAYER}" -C "$TMPDIR" || exit
 (cd "$TMPDIR" && xargs -0r sed -i "s|@TESTBED@|$OLDPWD|g; s|@LAYER@|$TMPDIR/env|g" <env/moved) || exit
-rm -f "$TMPDIR/env/tree.tar" "$TMPDIR/env/moved"
 """
+# The files keep their dates in the archive. So stored bytecode fits them, and a build sees only an answer's as new.
 _INSTALL = f"""
+set -o pipefail
 result=$1 commit=$2 tag=$3 pre_install=$4 install=$5 python=$6 minor=$7
 {ENTER}
 git init --quiet --template= && git symbolic-ref HEAD refs/heads/main && cp "$TMPDIR"/pack-* .git/objects/pack || exit
@@ -83,11 +81,11 @@ bash -c "$pre_install" </dev/null
 git commit --quiet --all --allow-empty --message SWE-bench || exit
 bash -c "$install" </dev/null 2>&1 || exit
 git diff --quiet || git commit --quiet --all --amend --no-edit || exit
-git ls-files -z --others | grep -zv '__pycache__/' | tar --null -T - -cf ../tree.tar || [ -f ../tree.tar ] || exit
 rm -f .git/index && tar -cf ../{GIT} .git && cd .. || exit
+tar --anchored --exclude=testbed/.git --no-anchored --exclude=__pycache__ -cf - testbed | gzip -1 >{FILES} || exit
 grep -rIlFZ "$TMPDIR/" env >moved
 xargs -0r sed -i "s|$TESTBED|@TESTBED@|g; s|$TMPDIR/env|@LAYER@|g" <moved
-mv moved tree.tar env && tar -cf - env | gzip -1 >{INSTALLED} && tar -cf - {GIT} {INSTALLED} >>"$result"
+mv moved env && tar -cf - env | gzip -1 >{LAYER} && tar -cf - {GIT} {FILES} {LAYER} >>"$result"
 """
 
 
@@ -133,12 +131,14 @@ class Tools:
     ) -> Execution:
         """Run a bash script. Its first argument is the path of the result."""
         argv = ("/bin/bash", "-c", shell, "bash", RESULT_PATH, *arguments)
-        command = Command(argv, limits, files, wants_result=True, env=self.env)
+        command = Command(
+            argv, limits, files, wants_result=True, env=self.env, archive=FILES if FILES in files else None
+        )
         return self.context.run(replace(command, read_only=self.read_only, hidden=self.hidden))
 
 
 def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: Path, tick: Tick) -> None:
-    """Install a commit, and store `GIT` and `INSTALLED` in `directory`.
+    """Install a commit, and store `GIT`, `FILES` and `LAYER` in `directory`.
 
     There is no network in the sandbox. So each package that pip asks for is downloaded outside, and pip tries again.
 
@@ -161,7 +161,7 @@ def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: 
             environment.fetch_wheels(requirement, clone.repository, tick)
         fetched |= lacking
     stored = read_archive(execution.result)
-    for name in (GIT, INSTALLED):
+    for name in (GIT, FILES, LAYER):
         (directory / name).write_bytes(stored[name][1])
 
 
@@ -172,9 +172,12 @@ def _cause(execution: Execution) -> str:
     return (causes[0] if causes else last_line(execution.stderr or execution.stdout))[:300]
 
 
-def stored_files(directory: Path, *names: str) -> dict[str, bytes]:
-    """These archives of a stored instance, as far as it has them."""
-    return {name: (directory / name).read_bytes() for name in names if name != BYTECODE or (directory / name).exists()}
+def stored_archives(directory: Path) -> dict[str, bytes]:
+    """The files that `UNPACK` needs."""
+    archives = {name: (directory / name).read_bytes() for name in (GIT, FILES, LAYER)}
+    if speedups_enabled() and (directory / BYTECODE).exists():
+        archives[FILES] += (directory / BYTECODE).read_bytes()
+    return archives
 
 
 def store_bytecode(archive: bytes, changed: Set[str], directory: Path) -> None:
@@ -185,7 +188,7 @@ def store_bytecode(archive: bytes, changed: Set[str], directory: Path) -> None:
     hidden = {(PurePosixPath(path).parent, PurePosixPath(path).stem) for path in changed}
     with tarfile.open(directory / BYTECODE, "w:gz", compresslevel=1) as stored:
         for name, (member, content) in read_archive(archive).items():
-            path = PurePosixPath(name)
+            path = PurePosixPath(name).relative_to("testbed")
             is_rewritten = "pytest" in path.name.partition(".")[2].lower()  # has the path of the tree in it
             if not is_rewritten and (path.parent.parent, path.name.partition(".")[0]) not in hidden:
                 stored.addfile(member, io.BytesIO(content))

@@ -10,6 +10,7 @@ import io
 import os
 import re
 import tarfile
+import time
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
@@ -56,7 +57,8 @@ git read-tree HEAD && git checkout-index -z --stdin --prefix=../out/old/ <../bef
 tar -C ../out -cf - deleted new old >>"$result"
 """
 CHANGE = """
-xargs -0r rm -f -- <"$TMPDIR/deleted" && tar -xmof "$TMPDIR/changes.tar" --recursive-unlink --unlink-first || exit
+xargs -0r rm -f -- <"$TMPDIR/deleted" || exit
+tar -xof "$TMPDIR/changes.tar" --recursive-unlink --unlink-first --warning=no-timestamp || exit
 """
 """Part of a script: changes the tree as the files of `change_files` say."""
 _DIFF = f"""
@@ -139,6 +141,7 @@ def change_files(changes: Changes) -> dict[str, bytes]:
             if file is not None:
                 member = tarfile.TarInfo(path)
                 member.size, member.mode = len(file.content), 0o755 if file.executable else 0o644
+                member.mtime = int(time.time()) + 2  # bytecode takes a file of the same size and second as unchanged
                 if file.link is not None:
                     member.type, member.linkname = tarfile.SYMTYPE, file.link
                 members.addfile(member, io.BytesIO(file.content))

@@ -30,11 +30,11 @@ from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, sho
 from halo_forge.verifiers.project import messages
 from halo_forge.verifiers.project.changes import BadEdit
 from halo_forge.verifiers.project.instance import checkout, logs, patches, script
-from halo_forge.verifiers.project.instance.checkout import BYTECODE, GIT, INSTALLED, Tools
+from halo_forge.verifiers.project.instance.checkout import GIT, Tools
 from halo_forge.verifiers.project.instance.patches import Changes
 from halo_forge.verifiers.project.reports import Status, TestResult
 
-_FORMAT = 1  # increase it when the stored archives or the check change
+_FORMAT = 2  # increase it when the stored archives or the check change
 _EMPTY = "the patch is empty"
 _CHECK = "check.json"
 _TIME_FACTOR, _SPARE_S = 10, 55.0  # an answer's CPU time: this multiple of gold's, plus these seconds and --time-limit
@@ -48,7 +48,7 @@ keeps_bytecode=$2
 {patches.CHANGE}
 echo unpacked >&8
 bash "$TMPDIR/eval.sh" 9>&1 >&2 </dev/null
-[ -z "$keeps_bytecode" ] || find . -path '*/__pycache__/*.pyc' -print0 | tar --null -T - -cf - >&8
+[ -n "$keeps_bytecode" ] && cd .. && find testbed -path '*/__pycache__/*.pyc' -print0 | tar --null -T - -cf - >&8
 """
 
 
@@ -71,11 +71,11 @@ class Prepared:
 
     def git(self) -> dict[str, bytes]:
         """The archive of the commit."""
-        return checkout.stored_files(self.directory, GIT)
+        return {GIT: (self.directory / GIT).read_bytes()}
 
     def archives(self) -> dict[str, bytes]:
         """The files that `checkout.UNPACK` needs."""
-        return checkout.stored_files(self.directory, GIT, INSTALLED, *([BYTECODE] if speedups_enabled() else []))
+        return checkout.stored_archives(self.directory)
 
 
 @dataclass(frozen=True, slots=True)
@@ -228,8 +228,8 @@ class InstanceVerifier:
             environment = prepared.tools.environment
             if environment is not None and (left_out := environment.left_out()):
                 fault += f"\nthese packages could not be installed: {', '.join(left_out)}"
-            for archive in (GIT, INSTALLED, BYTECODE):
-                (directory / archive).unlink(missing_ok=True)
+            for archive in directory.glob("*.tar*"):
+                archive.unlink()
         (directory / _CHECK).write_text(json.dumps({"fault": fault, "cpu_s": cpu_s}))
 
     def _check(self, prepared: Prepared) -> tuple[str | None, float]:

@@ -15,7 +15,7 @@ from halo_forge.verifiers.project.instance.verifier import Prepared
 _SETUP_S = 600
 _SETUP = f"""
 {checkout.UNPACK}
-rm -f "$TMPDIR"/{{{checkout.GIT},{checkout.INSTALLED},{checkout.BYTECODE}}}
+rm -f "$TMPDIR"/{{{checkout.GIT},{checkout.FILES},{checkout.LAYER}}}
 git update-index -q --refresh
 git config gc.auto 0
 """
