@@ -6,7 +6,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check
 
-.PHONY: demo test test-fast engines test-engines test-python check format nightly clean
+.PHONY: demo test test-fast engines test-engines test-python check format docs picture nightly clean
 
 # Small enough for a first table within three minutes on two busy cores, installation included.
 demo: $(VENV)/installed
@@ -51,6 +51,16 @@ check: $(VENV)/installed-dev
 	$(BIN)/ruff format --check
 	$(BIN)/lint-imports --no-logo
 	$(BIN)/mypy
+	$(BIN)/python -m tools.manual --check
+
+# The pages of options and environment variables.
+docs: $(VENV)/installed
+	$(BIN)/python -m tools.manual
+
+# The README's picture, from the results of docs/guide/choose-a-quantisation.md.
+RESULTS ?= results/quants/composed
+picture: $(VENV)/installed-dev
+	$(BIN)/python -m tools.manual.picture $(addprefix $(RESULTS)/coder-,Q8_0.json Q4_K_M.json Q2_K.json)
 
 format: $(VENV)/installed-dev
 	$(BIN)/ruff check --fix

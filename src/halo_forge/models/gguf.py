@@ -1,7 +1,8 @@
 """Read the header of a GGUF file, for what has to be known about a model before it is loaded.
 
 Only single values are read. Arrays are skipped, so that a large vocabulary costs no time; the full reader of the
-``gguf`` package takes seconds on the same file. Format, versions 2 and 3: docs/gguf.md in the repository ggml-org/ggml.
+``gguf`` package takes seconds on the same file. Format, versions 2 and 3:
+https://github.com/ggml-org/ggml/blob/master/docs/gguf.md
 """
 
 from __future__ import annotations

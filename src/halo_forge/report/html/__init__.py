@@ -11,7 +11,7 @@ The browser gets ``page.html.j2``, ``style.css`` and ``app/``. Text from a model
 compressed data, and the page's script inserts it as text nodes, never as markup. The two samples on the page of a RAFT
 run are escaped. If that ever fails, the CSP still blocks all other scripts and all requests.
 
-Limits: browsers older than Chrome 80, Firefox 113 and Safari 16.4 (2023) show everything except the samples.
+Limits: browsers older than Chrome 80, Firefox 113 and Safari 16.4 show everything except the samples.
 """
 
 from __future__ import annotations

@@ -1,0 +1,102 @@
+"""The commands of every page in docs/guide, in a real shell and at a small size.
+
+Each ``sh`` block is run, in the page's order and in one directory. Words after a block's language change that:
+
+- ``setup``: the block installs or downloads something, and is not run. `stand_ins` provides what it would leave.
+- ``file=NAME``: the block, of any language, is saved as this file.
+- ``status=0,4``: the exit statuses that the block may end with; 0 by default.
+- ``needs=MODULE``: the page is skipped without this module, and so runs in ``make test-engines``.
+- ``nightly``: the block is too heavy for every change. It runs at night, with the real built-in model.
+- ``small="OPTIONS"``: the options that make this block small, in place of `SIZES`.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import subprocess
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+from markdown_it import MarkdownIt
+
+from e2e.conftest import HALO_FORGE, CommandLine
+from support.repositories import make_shop
+
+GUIDE = Path(__file__).parents[2] / "docs/guide"
+# The most that each size may be, as an option, a key of a suite or a keyword. `decide` needs more than 6 problems.
+SIZES = {"limit": 8, "samples": 2, "max-tokens": 4, "max_completion_length": 4, "max_steps": 1}
+BUILT_IN = "--model smollm2-135m"
+HUB_MODEL = "HuggingFaceTB/SmolLM2-135M-Instruct"
+
+
+@dataclass(frozen=True)
+class Block:
+    """A fenced block of a page, and the words after its language."""
+
+    marks: dict[str, str]
+    text: str
+
+
+def blocks_of(page: Path) -> Iterator[Block]:
+    for token in MarkdownIt().parse(page.read_text(encoding="utf-8")):
+        if token.type == "fence":
+            assert token.info, f"{page.name}: a block without a language would not be tested"
+            language, *words = shlex.split(token.info)
+            marks = {name: value for name, _, value in (word.partition("=") for word in words)}
+            if "file" in marks or (language == "sh" and "setup" not in marks):
+                yield Block(marks, token.content)
+
+
+def pages() -> Iterator[object]:
+    """Each page without its nightly blocks, and at night also with them."""
+    for page in sorted(GUIDE.glob("*.md")):
+        blocks = list(blocks_of(page))
+        quick = [block for block in blocks if "nightly" not in block.marks]
+        if quick:
+            yield pytest.param(quick, id=page.stem)
+        if quick != blocks:
+            yield pytest.param(blocks, id=f"{page.stem}-whole", marks=pytest.mark.nightly)
+
+
+def shrunk(block: Block) -> str:
+    if "small" in block.marks:
+        return f"{block.text.rstrip()} {block.marks['small']}"  # of an option that is given twice, the last one counts
+    text = block.text if "nightly" in block.marks else block.text.replace(BUILT_IN, "--model small.gguf")
+    sizes = re.compile(rf"\b({'|'.join(SIZES)})( ?=? ?)(\d+)")
+    return sizes.sub(lambda found: f"{found[1]}{found[2]}{min(int(found[3]), SIZES[found[1]])}", text)
+
+
+def stand_ins(text: str, directory: Path, request: pytest.FixtureRequest) -> None:
+    """Provide the models and the project that `text` names. The models write nonsense, at once."""
+    for name in set(re.findall(r"[\w.-]+\.gguf", text)):
+        (directory / name).write_bytes(request.getfixturevalue("small_file").read_bytes())
+    if HUB_MODEL in text:
+        (directory / HUB_MODEL).parent.mkdir()
+        (directory / HUB_MODEL).symlink_to(request.getfixturevalue("small_directory"))
+    if "myproject" in text:
+        shop = make_shop(directory / "elsewhere")
+        (directory / "myproject").symlink_to(shop.repository)
+        (directory / "env").symlink_to(shop.environment)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("blocks", list(pages()))
+def test_the_commands_of_a_page_work(blocks: list[Block], halo: CommandLine, request: pytest.FixtureRequest) -> None:
+    for block in blocks:
+        if "needs" in block.marks:
+            pytest.importorskip(block.marks["needs"])
+    stand_ins("\n".join(map(shrunk, blocks)), halo.directory, request)
+    environment = halo.environment({"PATH": f"{HALO_FORGE.parent}{os.pathsep}{os.environ['PATH']}"})
+
+    for block in blocks:
+        text = shrunk(block)
+        if "file" in block.marks:
+            (halo.directory / block.marks["file"]).write_text(text, encoding="utf-8")
+            continue
+        command = ["/bin/sh", "-ec", text]
+        done = subprocess.run(command, cwd=halo.directory, env=environment, capture_output=True, text=True, check=False)
+        assert str(done.returncode) in block.marks.get("status", "0").split(","), f"{text}\n{done.stdout}{done.stderr}"

@@ -1,0 +1,1 @@
+"""Generates and checks parts of the manual: ``make docs``, ``make check`` and ``make picture``."""

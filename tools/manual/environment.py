@@ -1,0 +1,144 @@
+"""The page of environment variables, and the check that it describes every variable that the source reads."""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+SETTINGS = {
+    "HALO_FORGE_SANDBOX": "`strict` or `confined`: the default of `--sandbox`. The variable also applies to `Judge`, "
+    "the reward functions and `serve`.",
+    "HALO_FORGE_BWRAP": "The path of the bubblewrap program to use. If that program does not work, halo-forge does not "
+    "fall back to another sandbox.",
+    "HALO_FORGE_LANDLOCK_ABI": "The highest Landlock ABI version to use, for testing the behaviour on an older kernel.",
+    "HALO_FORGE_SPEEDUPS": "`off` disables the [optimisations of judging](../internals/judging.md). Verdicts stay the "
+    "same, but take longer.",
+    "HALO_FORGE_TOKEN": "The [access token](serve.md#access) of `halo-forge serve`, for both the server and the runs "
+    "that use the server.",
+    "HALO_FORGE_WORKERS": "The number of answers that a [reward function](rewards.md#workers) judges in parallel, in "
+    "each process.",
+    "HALO_FORGE_PYTHON": "A virtual environment whose packages are available to the answers that a "
+    "[reward function](rewards.md#workers) judges.",
+    "HALO_FORGE_TESTLIB": "The path of a local `testlib.h` for [checkers](checkers.md#conventions), which avoids the "
+    "download.",
+    "HALO_FORGE_MAVEN_URL": "The URL of a [mirror](dependencies.md#mirrors-and-machines-without-a-registry) of Maven "
+    "Central.",
+    "OPENAI_API_KEY": "The API key for a [model server](servers.md).",
+    "OPENAI_BASE_URL": "The address of the model server for `--engine openai --model NAME`.",
+    "MLFLOW_EXPERIMENT_NAME": "The experiment for `--track mlflow`; by default `halo-forge`.",
+    "WANDB_PROJECT": "The project for `--track wandb`; by default `halo-forge`.",
+    "TRACKIO_PROJECT": "The project for `--track trackio`; by default `halo-forge`.",
+}
+OF_THE_SYSTEM = {
+    "CUDA_VISIBLE_DEVICES": "Training on one GPU uses the first device in this list.",
+    "HIP_VISIBLE_DEVICES": "The equivalent of `CUDA_VISIBLE_DEVICES` for ROCm.",
+    "OMP_NUM_THREADS": "The number of threads of the engine `vllm` on a CPU; by default one for each CPU.",
+    "GOMP_SPINCOUNT": "How long a model's idle OpenMP threads spin. halo-forge's default is 100, because threads that "
+    "spin for longer stall when a compiler needs one of their CPUs.",
+    "OMP_WAIT_POLICY": "If this variable is set, halo-forge does not set `GOMP_SPINCOUNT`.",
+    "CC": "The C compiler that Triton needs on a GPU. halo-forge warns if no C compiler is found.",
+    "LD_LIBRARY_PATH": "Passed on to the Python that runs the confined sandbox's monitor.",
+    "XDG_CONFIG_HOME": "The directory in which halo-forge looks for `llama.cpp/config.ini`; by default `~/.config`.",
+    "RANK": "Set by `torchrun` and `accelerate`. Only the training process with rank 0 reports and saves.",
+    "LOCAL_RANK": "Set by `torchrun` and `accelerate`. Selects the GPU of a training process.",
+    "WORLD_SIZE": "Set by `torchrun` and `accelerate`. A training batch is divided among this many processes.",
+    "LOCAL_WORLD_SIZE": "Set by `torchrun` and `accelerate`. Reward functions divide the machine's CPUs among this "
+    "many processes.",
+}
+OF_LIBRARIES = {
+    "XDG_CACHE_HOME": "The parent directory of halo-forge's [cache](commands.md#the-cache); by default `~/.cache`.",
+    "HF_HOME": "The directory in which models and data sets from the Hugging Face hub are stored.",
+    "HF_HUB_CACHE": "The directory for downloads from the hub, if the downloads should not be in `HF_HOME`.",
+    "HF_TOKEN": "The access token for private models and data sets on the hub.",
+    "HF_ENDPOINT": "The address of a mirror of the hub.",
+    "HF_HUB_OFFLINE": "`1` restricts halo-forge to files that were already downloaded from the hub.",
+}
+FOR_COMMANDS = {
+    "HALO_FORGE_RESULT": "The file to which a [custom command](tests.md#a-command-of-your-own) may write details.",
+    "REPORT": "The path to which a project's `test` command writes its [report](projects.md#reports).",
+    "PYTHON": "A Python interpreter; with `--python`, the interpreter of that environment.",
+    "PREBUILT": "The directory with the output of a project's [`setup` command](dependencies.md).",
+}
+INTERNAL = frozenset({"HALO_FORGE_JOB"})
+"""Variables that halo-forge sets for its own child processes. Users have no use for them."""
+
+_SECTIONS = {
+    "Settings of halo-forge": SETTINGS,
+    "Variables of libraries that halo-forge uses": OF_LIBRARIES,
+    "Variables of the system and of launchers": OF_THE_SYSTEM,
+    "Variables that halo-forge sets for a problem's commands": FOR_COMMANDS,
+}
+_ENVIRONMENT = re.compile(r"(os\.)?environ|environment")
+_OUR_NAME = re.compile(r"HALO_FORGE_[A-Z_]+")
+
+
+def page() -> str:
+    """The whole page, as Markdown."""
+    lines = ["# Environment variables", "", "[Trackers](trackers.md) and [Ray](cluster.md) read further variables."]
+    for heading, variables in _SECTIONS.items():
+        lines += ["", f"## {heading}", "", "| variable | meaning |", "|---|---|"]
+        lines += [f"| `{name}` | {meaning} |" for name, meaning in variables.items()]
+    return "\n".join(lines) + "\n"
+
+
+def mistakes(source: Path) -> Iterator[str]:
+    """A line for each variable that is read below `source` but not described, or described but no longer read."""
+    described = INTERNAL.union(*_SECTIONS.values())
+    unread = {*SETTINGS, *OF_THE_SYSTEM}
+    for file in sorted(source.rglob("*.py")):
+        names = variables_read(file.read_text(encoding="utf-8"))
+        unread -= names
+        for name in sorted(names - described):
+            yield f"{file} reads {name}; describe it in tools/manual/environment.py, and run `make docs`"
+    for name in sorted(unread):
+        yield f"nothing reads {name}; remove it from tools/manual/environment.py, and run `make docs`"
+
+
+def variables_read(code: str) -> set[str]:
+    """The variables that a module reads by a literal or a constant, and all of halo-forge's own that it names."""
+    nodes = list(ast.walk(ast.parse(code)))
+    constants = dict(_constants(nodes))
+    names = {text for node in nodes if (text := _string(node)) and _OUR_NAME.fullmatch(text)}
+    for node in nodes:
+        key = _key_read(node)
+        name = constants.get(key.id) if isinstance(key, ast.Name) else _string(key)
+        if name is not None:
+            names.add(name)
+    return names
+
+
+def _key_read(node: ast.AST) -> ast.expr | None:
+    """The expression that names the variable, if `node` reads one."""
+    match node:
+        case ast.Call(func=ast.Attribute(attr="getenv") | ast.Name(id="getenv"), args=[key, *_]):
+            return key
+        case ast.keyword(arg="envvar", value=key):
+            return key
+        case (
+            ast.Call(func=ast.Attribute(value=mapping, attr="get" | "setdefault"), args=[key, *_])
+            | ast.Subscript(value=mapping, slice=key, ctx=ast.Load())
+            | ast.Compare(left=key, ops=[ast.In() | ast.NotIn()], comparators=[mapping])
+        ) if _ENVIRONMENT.fullmatch(ast.unparse(mapping)):
+            return key
+    return None
+
+
+def _constants(nodes: list[ast.AST]) -> Iterator[tuple[str, str]]:
+    """Names that are bound to a string: ``A = "x"``, ``A, B = "x", "y"`` and ``for a in ("x",)``."""
+    for node in nodes:
+        match node:
+            case ast.Assign(targets=[ast.Tuple(elts=targets)], value=ast.Tuple(elts=values)):
+                pairs = list(zip(targets, values, strict=False))
+            case ast.Assign(targets=[target], value=value) | ast.comprehension(target, ast.Tuple(elts=[value])):
+                pairs = [(target, value)]
+            case _:
+                continue
+        for target, value in pairs:
+            if isinstance(target, ast.Name) and (text := _string(value)):
+                yield target.id, text
+
+
+def _string(node: ast.AST | None) -> str | None:
+    return node.value if isinstance(node, ast.Constant) and isinstance(node.value, str) else None
