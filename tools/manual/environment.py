@@ -25,6 +25,11 @@ SETTINGS = {
     "download.",
     "HALO_FORGE_MAVEN_URL": "The URL of a [mirror](dependencies.md#mirrors-and-machines-without-a-registry) of Maven "
     "Central.",
+    "HALO_FORGE_REPOS": "A directory of local clones, as `OWNER/NAME`, that "
+    "[SWE-bench](swe-bench.md#downloads-and-the-cache) uses instead of GitHub.",
+    "HALO_FORGE_CONDA_CHANNEL": "The URL of a mirror of conda-forge, for SWE-bench's environments.",
+    "HALO_FORGE_SWE_CACHE_GB": "The most gigabytes that SWE-bench's clones, environments and instances take in the "
+    "cache; by default 30.",
     "OPENAI_API_KEY": "The API key for a [model server](servers.md).",
     "OPENAI_BASE_URL": "The address of the model server for `--engine openai --model NAME`.",
     "MLFLOW_EXPERIMENT_NAME": "The experiment for `--track mlflow`; by default `halo-forge`.",
