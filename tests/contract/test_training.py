@@ -19,6 +19,7 @@ import pytest
 
 from halo_forge.errors import TrainingError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
+from halo_forge.raft.checkpoints import Checkpoints
 from halo_forge.raft.examples import IGNORED, Example, load_tokenizer, read_examples, to_example, write_examples
 from halo_forge.raft.phases import Trainer
 from halo_forge.raft.plan import CyclePaths
@@ -95,7 +96,7 @@ def trained(given: Job) -> train.LoraTrainer:
     """Done, in this process, with its figures written."""
     trainer = train.LoraTrainer(given, quiet)
     trainer.train()
-    given.write_figures(trainer.compare_and_save(1.0))
+    given.write_figures(trainer.compare_and_save())
     return trainer
 
 
@@ -282,6 +283,44 @@ def test_the_same_seed_is_the_same_training(finished: Job) -> None:
     assert weights[0] == weights[1] != weights[2]
 
 
+class Killed(Exception):
+    """Ends a training as a kill would."""
+
+
+def interrupted(given: Job, at_step: int) -> None:
+    def report(**message: Any) -> None:
+        if message.get("step", [0])[0] == at_step:
+            raise Killed
+
+    with pytest.raises(Killed):
+        train.LoraTrainer(given, report).train()
+
+
+def test_a_resumed_training_ends_with_the_same_weights(finished: Job) -> None:
+    """Step 10 is in the middle of the fourth epoch. The last checkpoint is that of a kill while merging."""
+    given = job(finished.base, "resumed")
+    interrupted(given, at_step=13)
+    (given.place / "trainer" / "checkpoint-15").mkdir()  # as if the kill had come while it was written
+    trainer = train.LoraTrainer(given, quiet)
+    assert len(trainer.steps) == 10
+    trainer.train()
+    assert [path.name for path in (given.place / "trainer").glob("checkpoint-*")] == ["checkpoint-30"]
+    trained(given)
+    ours, calm = (read_figures(one.place / FIGURES) for one in (given, finished))
+    assert (ours.steps, ours.tokens) == (calm.steps, calm.tokens)
+    weights = [(one.place / FINAL_MODEL / "model.safetensors").read_bytes() for one in (given, finished)]
+    assert weights[0] == weights[1]
+
+
+def test_a_checkpoint_is_for_the_same_examples_and_settings_but_any_micro_batch(base: Path) -> None:
+    given = job(base)
+    interrupted(given, at_step=6)
+    assert Checkpoints(replace(given, settings=replace(SETTINGS, micro_batch=2))).latest() is not None
+    assert Checkpoints(replace(given, settings=replace(SETTINGS, learning_rate=1e-5))).latest() is None
+    write_examples(given.examples, EXAMPLES[:2])
+    assert Checkpoints(given).latest() is None
+
+
 def test_how_many_are_in_memory_at_once_changes_no_step(base: Path) -> None:
     """Up to rounding: gradients are gathered over the answers' tokens of a whole batch."""
     found = []
@@ -349,7 +388,7 @@ def test_no_learning_rate(base: Path) -> None:
     trainer = train.LoraTrainer(job(base, settings=replace(SETTINGS, learning_rate=0.0, steps=20)), quiet)
     trainer.train()
     with pytest.raises(TrainingError, match="the learning rate was 0 at every step"):
-        check_figures(trainer.compare_and_save(1.0))
+        check_figures(trainer.compare_and_save())
 
 
 def test_an_answer_that_is_longer_than_the_model(base: Path) -> None:

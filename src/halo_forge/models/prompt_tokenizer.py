@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Sequence
+from functools import cached_property
 from typing import Any
 
 from halo_forge import thinking
@@ -135,6 +136,25 @@ class PromptTokenizer:
         if self.style is not PromptStyle.CHAT:
             return ""
         return thinking.opened_by(self._decode_ids(prompt[-_MARK_TOKENS:]))
+
+    @cached_property
+    def thinking_marks(self) -> thinking.Marks | None:
+        """The marks around the model's thinking; ``None`` if it does not think with these settings.
+
+        A model thinks if its template opens the thinking, or if the template has a switch for thinking that is on.
+        """
+        if self.style is not PromptStyle.CHAT:
+            return None
+        question, arguments = [{"role": "user", "content": "?"}], self.settings.template_arguments
+        prompt = self._render_with(question, arguments, "a question")
+        if opened := thinking.opened_by(prompt):
+            return thinking.marks_of(opened)
+        template = str(getattr(self._tokenizer, "chat_template", ""))
+        marks = next((marks for marks in thinking.MARKS if marks.end in template), None)
+        if marks is thinking.HARMONY:  # it has no switch, and always thinks
+            return marks
+        off = arguments | SamplingSettings(thinking=False).template_arguments
+        return marks if self._render_with(question, off, "a question") != prompt else None
 
     def whole_text(self, prompt: Sequence[int], answer: Sequence[int]) -> str:
         """Decode `answer`, and prepend the opening thinking tag if the chat template ended the prompt with one."""

@@ -19,7 +19,7 @@ def listen(arguments: Sequence[str], cancel: threading.Event, on_line: Callable[
     Each line of standard output is passed to `on_line`, and standard error is written to the file descriptor `log`.
 
     Raises:
-        Cancelled: `cancel` was set. The child is killed at once, because its work cannot be resumed.
+        Cancelled: `cancel` was set. The child is killed at once; its last checkpoint stays.
     """
     wait_briefly()
     child = Child(python_module(*arguments), stdout=subprocess.PIPE, stderr=log, text=True)

@@ -3,6 +3,8 @@
 The model's original tokens are used if the engine recorded them. Tokenizing the text again can give different tokens,
 and the model would then learn something that it never generated. Only the answer and its end token count in the loss.
 
+A teacher's tokens mean nothing to the student, so its text is tokenized, with its thinking in the student's marks.
+
 Limits: answers without recorded tokens (engines ``llamacpp`` and ``openai``) are tokenized with the model's tokenizer.
 """
 
@@ -12,6 +14,7 @@ from collections.abc import Iterable
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from halo_forge import thinking
 from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.directories import resolve
 from halo_forge.models.hub import fetch
@@ -19,7 +22,7 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.store import files
 from halo_forge.store.lines import decode_line, encode_line, read_lines
-from halo_forge.types import Problem, Sample
+from halo_forge.types import Problem, Sample, SampleForm
 
 IGNORED = -100  # the label that cross entropy ignores
 
@@ -58,6 +61,32 @@ def to_example(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cyc
     if not ids or ids[-1] not in tokenizer.eos_token_ids:
         ids = with_end(tokenizer, tokenizer.encode_answer(sample.text))
     return Example(prompt, ids, sample.problem_id, cycle, sample.index)
+
+
+def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cycle: int) -> Example:
+    """Another model's sample as a training example. Its thinking is kept only if the student thinks too."""
+    prompt = tokenizer.encode(prompt_for(problem, tokenizer.settings))
+    thought, text = split_thinking(sample)
+    if (marks := tokenizer.thinking_marks) is not None:
+        opening = "" if tokenizer.think_prefix(prompt) else marks.start + ("\n" if marks is thinking.THINK else "")
+        text = opening + thought + marks.closing + text
+    answer = with_end(tokenizer, tokenizer.encode_answer(text))
+    return Example(tuple(prompt), answer, sample.problem_id, cycle, sample.index)
+
+
+def split_thinking(sample: Sample) -> tuple[str, str]:
+    """A sample's thinking without its marks (empty if it has none), and its answer."""
+    text = sample.text
+    marks = thinking.marks_of(text) or thinking.THINK  # a server's template may have written the opening tag
+    thought, end, answer = text.partition(marks.end)
+    if sample.form is SampleForm.COMPLETION or not (thinking.thinks(text) or _closes_thinking(thought, end)):
+        return (sample.reasoning or "").strip(), text
+    return thought.split(marks.start, 1)[-1].removesuffix(marks.between).strip(), answer.lstrip("\n")
+
+
+def _closes_thinking(before: str, end: str) -> bool:
+    """Whether a closing tag without an opening one ends thinking. Inside a line, it may be a part of the program."""
+    return bool(end) and (not before or before.endswith("\n"))
 
 
 def with_end(tokenizer: PromptTokenizer, answer: list[int]) -> tuple[int, ...]:

@@ -73,6 +73,8 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
         with open_judging(problem_set, spec, listener, cancel):
             pass
     check_installed()
+    if (teacher := spec.chosen_teacher()) is not None:
+        teacher.check()
     source = fetched(find_model(str(spec.model)), listener, cancel)  # first, because it may get another name
     paths = RunPaths(_output(spec, source.name))
     page = checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
@@ -218,4 +220,5 @@ def _plan(spec: RaftSpec | FullSpec, base: Path, problems: _Problems) -> Plan:
         control=None if control is None else Control(control),
         processes=spec.train_gpus,
         seed=spec.seed,
+        teacher=spec.chosen_teacher(),
     )

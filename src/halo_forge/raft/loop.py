@@ -12,16 +12,25 @@ import json
 import time
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
+from functools import cache, partial
 from pathlib import Path
 
 from halo_forge import __version__
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.raft import completion
-from halo_forge.raft.examples import read_examples, to_example, write_examples
+from halo_forge.raft.examples import Example, context_length, from_teacher, read_examples, to_example, write_examples
 from halo_forge.raft.phases import Runner
 from halo_forge.raft.plan import CyclePaths, Plan, RunPaths
-from halo_forge.raft.select import TrainingCandidate, TrainingSelection, normalised_program, select, select_randomly
+from halo_forge.raft.select import (
+    Fits,
+    TrainingCandidate,
+    TrainingSelection,
+    normalised_program,
+    select,
+    select_randomly,
+)
 from halo_forge.raft.summary import all_tries, drawn_figures, energy_wh, measured_training, summary, training_figures
+from halo_forge.raft.teacher import Teacher
 from halo_forge.raft.training import ADAPTER, FINAL_MODEL, TrainSettings, read_figures
 from halo_forge.store import files
 from halo_forge.store.lines import encode_document
@@ -53,15 +62,16 @@ class Cycles:
                 self._draw(number)  # later cycles train on these samples too
             return
         cycle_paths.root.mkdir(parents=True, exist_ok=True)
-        self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: drawing samples")
-        self._draw(number)
+        if not self._is_taught(number):  # `run` has asked the teacher already
+            self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: drawing samples")
+            self._draw(number)
         self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: training")
         if not cycle_paths.selection.exists():
 
             def program(candidate: TrainingCandidate) -> str | None:
                 return normalised_program(self._problem(candidate), candidate.sample)
 
-            self._keep(cycle_paths, select(self.candidates(number), program, self.plan.rules))
+            self._keep(cycle_paths, select(self.candidates(number), program, self.plan.rules, self._fits()))
         self._train(cycle_paths, number, self.trained_from(number), self.plan.training)
 
     def _draw(self, number: int) -> None:
@@ -69,11 +79,20 @@ class Cycles:
         model, ids = self.parent(number), self.paths.ids("train")
         self.runner.sample(model, plan.trained_on, ids, plan.drawn, plan.seed_of(number), output, partly=True)
 
-    def run_sham(self, chosen: int) -> None:
-        """Train the sham model: like cycle `chosen`, but on random samples of the base model, whatever their verdicts.
+    def ask_teacher(self, teacher: Teacher) -> None:
+        """Have the teacher write the samples of the first cycle."""
+        first = self.paths.cycle(1)
+        if completion.is_complete(first.root):
+            return
+        first.root.mkdir(parents=True, exist_ok=True)
+        self.runner.progress.phase(f"cycle 1 of {self.plan.cycles}: drawing samples from the teacher")
+        self.runner.sample_teacher(teacher, self.load_tokenizer().style, self.paths.ids("train"), first.samples)
 
-        The number of examples and the settings are those of the chosen cycle. Limits: if the base model wrote fewer
-        complete answers, all of them are used.
+    def run_sham(self, chosen: int) -> None:
+        """Train the sham model: like cycle `chosen`, but on random samples of cycle 1, whatever their verdicts.
+
+        These are the base model's samples, or the teacher's. The number of examples and the settings are those of the
+        chosen cycle. Limits: if cycle 1 has fewer complete answers, all of them are used.
         """
         cycle_paths = self.paths.sham
         if completion.is_complete(cycle_paths.root):
@@ -82,14 +101,13 @@ class Cycles:
         self.runner.progress.phase("sham: training on samples that were kept at random")
         if not cycle_paths.selection.exists():
             count = len(read_examples(self.paths.cycle(chosen).examples))
-            drawn = [c for c in self.candidates(1) if c.of_base]
-            self._keep(cycle_paths, select_randomly(drawn, count, self.plan.rules.seed))
+            self._keep(cycle_paths, select_randomly(self.candidates(1), count, self.plan.rules.seed, self._fits()))
         settings = json.loads(self.paths.cycle(chosen).record.read_bytes())["settings"]["training"]
         settings["micro_batch"] = self.plan.training.micro_batch
         self._train(cycle_paths, 0, self.plan.base, TrainSettings(**settings))
 
     def parent(self, number: int) -> Path:
-        """The model that generates the samples of a cycle."""
+        """The model that generates the samples of a cycle, unless a teacher does."""
         return self.plan.base if number == 1 else self.paths.cycle(number - 1).final_model
 
     def trained_from(self, number: int) -> Path:
@@ -99,9 +117,11 @@ class Cycles:
     def candidates(self, number: int) -> list[TrainingCandidate]:
         """The samples that cycle `number` may keep: those of all cycles up to this one."""
         trained = self.trained_from(number)
+        cycles = range(1, number + 1)
+        of_base = {cycle: self.parent(cycle) == trained and not self._is_taught(cycle) for cycle in cycles}
         return [
-            TrainingCandidate(judged.sample, judged.verdict, cycle, self.parent(cycle) == trained, history)
-            for cycle in range(1, number + 1)
+            TrainingCandidate(judged.sample, judged.verdict, cycle, of_base[cycle], history)
+            for cycle in cycles
             for history, judged in with_histories(
                 all_tries(self.paths.cycle(cycle).samples, self.plan.settings.most_tries)
             )
@@ -111,12 +131,20 @@ class Cycles:
         """The problem as the model saw it for this sample. For a later try, it includes the conversation so far."""
         return self.problems[candidate.sample.problem_id].in_try(candidate.history)
 
+    def _is_taught(self, cycle: int) -> bool:
+        return cycle == 1 and self.plan.teacher is not None
+
+    def _example(self, candidate: TrainingCandidate) -> Example:
+        convert = from_teacher if self._is_taught(candidate.cycle) else to_example
+        return convert(self.load_tokenizer(), self._problem(candidate), candidate.sample, candidate.cycle)
+
+    def _fits(self) -> Fits:
+        """The test whether a sample fits into the student's context. The student's own samples always do."""
+        context = cache(partial(context_length, self.plan.base))
+        return lambda c: not self._is_taught(c.cycle) or len(self._example(c).input_ids) <= context()
+
     def _keep(self, cycle_paths: CyclePaths, selection: TrainingSelection) -> None:
-        tokenizer = self.load_tokenizer()
-        write_examples(
-            cycle_paths.examples,
-            (to_example(tokenizer, self._problem(c), c.sample, c.cycle) for c in selection.kept),
-        )
+        write_examples(cycle_paths.examples, map(self._example, selection.kept))
         record: JSONObject = {
             "kept": len(selection.kept),
             **({"repaired": repaired} if (repaired := sum(bool(c.history) for c in selection.kept)) else {}),
@@ -164,6 +192,8 @@ def run(cycles: Cycles, resumed: int) -> JSONObject:
         Cancelled: the run was stopped.
     """
     plan, paths, progress = cycles.plan, cycles.paths, cycles.runner.progress
+    if plan.teacher is not None:  # first, so that a teacher that does not answer is noticed at once
+        cycles.ask_teacher(plan.teacher)
     if plan.test:
         progress.phase("baseline: the test problems")
         _test(cycles, plan.base, "test", paths.baseline)

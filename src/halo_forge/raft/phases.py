@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
-from halo_forge.errors import PhaseFailed, RunKilled, TrainingError
+from halo_forge.errors import ModelError, PhaseFailed, RunKilled, TrainingError
 from halo_forge.events import Listener
 from halo_forge.hardware.sampler import find_devices, measure
 from halo_forge.hardware.session import encode_session
@@ -23,6 +23,7 @@ from halo_forge.models.packages import not_installed, require_packages
 from halo_forge.models.registry import find_model
 from halo_forge.raft import child
 from halo_forge.raft.plan import CyclePaths, Plan, Sampling
+from halo_forge.raft.teacher import Teacher
 from halo_forge.raft.training import ADAPTER, FIGURES, FINAL_MODEL, Job, Step, TrainSettings
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.identity import FORMAT
@@ -30,7 +31,7 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import read_identity
 from halo_forge.store.lines import encode_document
-from halo_forge.types import JSONObject
+from halo_forge.types import JSONObject, PromptStyle
 
 PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
 
@@ -93,11 +94,12 @@ class Trainer:
 
         Raises:
             TrainingError: the training was refused or failed.
-            Cancelled: the run was stopped. The training starts from the beginning next time.
+            Cancelled: the run was stopped. The next call resumes from the last checkpoint.
         """
-        work = paths.root / "tmp.training"
-        shutil.rmtree(work, ignore_errors=True)
-        work.mkdir(parents=True)
+        work = paths.work
+        for name in (ADAPTER, FINAL_MODEL):  # an interrupted training may have written a part of them
+            shutil.rmtree(work / name, ignore_errors=True)
+        work.mkdir(parents=True, exist_ok=True)
         job = work / "job.json"
         Job(base, paths.examples, work, settings, self.processes, trial).write(job)
         command = ["halo_forge.raft.train", str(job)]
@@ -134,6 +136,10 @@ def _exit_message(status: int, log: Path) -> str:
 
 
 _KS = (1, 5, 8, 10)
+
+
+def _ks(how: Sampling) -> list[int]:
+    return [k for k in {*_KS, how.samples} if k <= how.samples]
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,12 +192,35 @@ class Runner:
             prompts=prompts,
             only=ids,
             samples=how.samples,
-            k=[k for k in {*_KS, how.samples} if k <= how.samples],
+            k=_ks(how),
             temperature=how.temperature,
             seed=seed,
             output=output,
             rejudge=rejudge,
         )
+        self._execute(spec, output, partly=partly)
+
+    def sample_teacher(self, teacher: Teacher, style: PromptStyle, ids: Path, output: Path) -> None:
+        """Have the teacher answer the training problems in the student's prompt `style`. See `sample`."""
+        if is_complete(output, partly=True):
+            return
+        plan = self.plan
+        spec = RunSpec(
+            **teacher.settings.given() | {"prompt_style": style},
+            model=teacher.model,
+            prompts=plan.trained_on,
+            only=ids,
+            samples=plan.drawn.samples,
+            k=_ks(plan.drawn),
+            seed=plan.seed_of(1),
+            output=output,
+        )
+        try:
+            self._execute(spec, output, partly=True)
+        except ModelError as error:
+            raise ModelError(f"--teacher, asked with the student's {style} prompts: {error}") from error
+
+    def _execute(self, spec: RunSpec, output: Path, *, partly: bool) -> None:
         try:
             result = execute_in_child(spec, self.listener, self.cancel)
         except RunKilled as killed:

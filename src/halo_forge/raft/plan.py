@@ -14,9 +14,10 @@ from halo_forge.errors import StoreError
 from halo_forge.raft.completion import back_up, is_complete, lock_directory
 from halo_forge.raft.enums import Control
 from halo_forge.raft.select import Rules
+from halo_forge.raft.teacher import Teacher
 from halo_forge.raft.training import ADAPTER, FIGURES, FINAL_MODEL, TrainSettings
 from halo_forge.runs.spec import RunSettings
-from halo_forge.store import files
+from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import differences
 from halo_forge.store.lines import decode_line, encode_document, encode_line, read_lines
 from halo_forge.types import JSONObject
@@ -59,6 +60,7 @@ class Plan:
         go_on: whether each cycle trains the model of the previous cycle and not the base.
         control: a control model to train and test too; ``None`` for none.
         processes: number of training processes, one for each GPU.
+        teacher: the model that writes the first cycle's samples; ``None`` if the base model does.
     """
 
     model: str
@@ -81,12 +83,14 @@ class Plan:
     control: Control | None = None
     processes: int = 1
     seed: int = 0
+    teacher: Teacher | None = None
 
     def identity(self) -> JSONObject:
         """The plan as JSON."""
-        data: JSONObject = json.loads(
-            json.dumps({**asdict(self), "base": str(self.base), "settings": self.settings.given()})
-        )
+        plan = {**_without(asdict(self), ("teacher",)), "base": str(self.base), "settings": self.settings.given()}
+        if self.teacher is not None:
+            plan["teacher"] = self.teacher.identity()
+        data: JSONObject = json.loads(json.dumps(plan))
         return data
 
     def seed_of(self, cycle: int) -> int:
@@ -109,6 +113,7 @@ class CyclePaths:
         examples: the training examples.
         selection: which samples were kept, and why the others were not.
         record: all figures of the cycle.
+        work: the files of a training that has not ended, such as its checkpoint.
     """
 
     root: Path
@@ -121,6 +126,7 @@ class CyclePaths:
     adapter = property(lambda self: self.root / ADAPTER)
     final_model = property(lambda self: self.root / FINAL_MODEL)
     figures = property(lambda self: self.root / FIGURES)
+    work = property(lambda self: self.root / "tmp.training")
     log = property(lambda self: self.root / "training.log")
     energy = property(lambda self: self.root / "training.hardware.json")
 
@@ -206,9 +212,13 @@ class RunPaths:
         Selection, training and the number of cycles may change for cycles that are not done; each cycle records its own
         settings. A user who is advised to lower the learning rate therefore keeps all finished work. Samples that were
         selected but not trained on are selected again. After a model was chosen and tested, only the control may be
-        added or removed.
+        added or removed. The teacher may change until the first cycle has a sample, so that a wrong address can be
+        corrected.
         """
         changeable = ("control",) if self.final.exists() else _CHANGEABLE
+        first_samples = RunFiles.of(self.cycle(1).samples).samples
+        if not first_samples.exists() or not first_samples.stat().st_size:
+            changeable = (*changeable, "teacher")
         done = sum(is_complete(self.cycle(number).root) for number in range(1, stored["cycles"] + 1))
         if wanted["cycles"] < done or differences(
             _without(_relevant_settings(stored), changeable), _without(_relevant_settings(wanted), changeable)

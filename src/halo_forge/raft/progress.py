@@ -19,7 +19,7 @@ class TrainingProgress:
     def __init__(self, listener: Listener) -> None:
         self._listener = listener
         self._started = self._last_note = time.monotonic()
-        self._first_step: float | None = None
+        self._first_step: tuple[int, float] | None = None  # number and time; a resumed training starts after 1
 
     def phase(self, title: str) -> None:
         self._listener(Phase(title, time.monotonic() - self._started))
@@ -31,13 +31,14 @@ class TrainingProgress:
     def step(self, step: Step, steps: int) -> None:
         now = time.monotonic()
         if self._first_step is None:
-            self._first_step = now
-        if now - self._last_note < _STEP_NOTES_S and step.number not in (1, steps):
+            self._first_step = step.number, now
+        first, first_at = self._first_step
+        if now - self._last_note < _STEP_NOTES_S and step.number not in (first, steps):
             return
         self._last_note = now
         line = f"step {step.number}/{steps} · loss {step.loss:.3f} · gradient norm {step.grad_norm:.2f}"
-        if step.number > 1:
-            each = (now - self._first_step) / (step.number - 1)
+        if step.number > first:
+            each = (now - first_at) / (step.number - first)
             line += f" · about {format_seconds(each * (steps - step.number))} left"
         self._listener(Note(line))
 

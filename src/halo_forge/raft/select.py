@@ -140,6 +140,13 @@ Candidate = TrainingCandidate  # the released name
 Program = Callable[[TrainingCandidate], str | None]
 """Returns a candidate's program, normalised so that formatting does not matter; ``None`` if it has no code."""
 
+Fits = Callable[[TrainingCandidate], bool]
+"""Whether a candidate fits into the context of the model that is trained. A teacher's sample may be too long."""
+
+
+def _always(_candidate: TrainingCandidate) -> bool:
+    return True
+
 
 @dataclass(frozen=True, slots=True)
 class TrainingSelection:
@@ -157,7 +164,9 @@ class TrainingSelection:
 Selection = TrainingSelection  # the released name
 
 
-def select(candidates: Iterable[TrainingCandidate], program: Program, rules: Rules) -> TrainingSelection:
+def select(
+    candidates: Iterable[TrainingCandidate], program: Program, rules: Rules, fits: Fits = _always
+) -> TrainingSelection:
     """Select the samples to train on from those of all cycles so far, whose order does not matter.
 
     A later try is kept only if it is correct. First and later tries share a problem's cap; first tries have priority.
@@ -178,6 +187,8 @@ def select(candidates: Iterable[TrainingCandidate], program: Program, rules: Rul
             dropped[Dropped.NOT_GOOD_ENOUGH] += 1
         elif not _ended(candidate):
             dropped[Dropped.CUT_OFF] += 1
+        elif not fits(candidate):
+            dropped[Dropped.TOO_LONG] += 1
         elif name in solved:
             dropped[Dropped.SOLVED] += 1
         elif (key := (name, program(candidate))) in programs:
@@ -193,17 +204,20 @@ def select(candidates: Iterable[TrainingCandidate], program: Program, rules: Rul
     return TrainingSelection(tuple(kept), {reason: dropped[reason] for reason in Dropped if dropped[reason]})
 
 
-def select_randomly(candidates: Iterable[TrainingCandidate], count: int, seed: int) -> TrainingSelection:
+def select_randomly(
+    candidates: Iterable[TrainingCandidate], count: int, seed: int, fits: Fits = _always
+) -> TrainingSelection:
     """Select `count` random samples, whatever their verdicts, to train the control model (the sham).
 
-    If training on these also brings a gain, that gain does not come from the verifier. Samples that were cut off are
-    dropped as in `select`, because no verifier is needed to notice them.
+    If training on these also brings a gain, that gain does not come from the verifier. Samples that were cut off or
+    do not fit are dropped as in `select`, because no verifier is needed to notice them.
     """
     candidates = list(candidates)
     ended = sorted(filter(_ended, candidates), key=lambda c: _random_key(c, seed))
-    cut_off = len(candidates) - len(ended)
-    dropped = {Dropped.CUT_OFF: cut_off} if cut_off else {}
-    return TrainingSelection(tuple(ended[:count]), {**dropped, Dropped.OVER_CAP: max(0, len(ended) - count)})
+    usable = list(filter(fits, ended))
+    unusable = {Dropped.CUT_OFF: len(candidates) - len(ended), Dropped.TOO_LONG: len(ended) - len(usable)}
+    dropped = {reason: number for reason, number in unusable.items() if number}
+    return TrainingSelection(tuple(usable[:count]), {**dropped, Dropped.OVER_CAP: max(0, len(usable) - count)})
 
 
 def _ended(candidate: TrainingCandidate) -> bool:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import threading
 import time
 from dataclasses import asdict
@@ -97,6 +98,8 @@ def _train(spec: SftSpec, base: Path, paths: SftPaths, listener: Listener, cance
     settings = spec.train_settings(spec.seed)
     settings.planned_steps(len(examples))  # raises if there are too few, before anything is written
     _lock_folder(paths.root)
+    if spec.fresh:
+        shutil.rmtree(paths.work, ignore_errors=True)
     write_examples(paths.examples, examples)
     tokens = sum(len(example.answer) for example in examples)
     listener(Note(f"{len(examples)} answers to learn, {tokens} tokens in the loss"))

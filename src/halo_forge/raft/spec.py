@@ -5,13 +5,14 @@ As in `halo_forge.runs.spec`, a field has the name of its option, and nothing is
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, BeforeValidator, model_validator
 
 from halo_forge.errors import UserError
 from halo_forge.raft.enums import Control, Keep
+from halo_forge.raft.teacher import Teacher, parse_teacher_options
 from halo_forge.raft.training import TrainSettings
 from halo_forge.runs.fields import PathName, Settings, allowed, option, parsed_by
 from halo_forge.runs.spec import RunSettings, StyleName
@@ -163,12 +164,17 @@ class RaftSettings(LoraSettings, RunSettings):
     solved_above: Annotated[float, _must(lambda share: 0 < share <= 1, "give a share above 0, up to 1")] = 0.9
     continue_training: bool = False
     allow_in_process: bool = False
+    teacher: PathName | None = None
+    teacher_option: Annotated[Mapping[str, Any], parsed_by(parse_teacher_options)] = {}
 
     @model_validator(mode="after")
     def _fits_training(self) -> Self:
         for name in sorted(self.given().keys() & NOT_FOR_RAFT):
             raise UserError(f"{option(name)} is for a single run, not for training; leave it out")
         self.phase_settings()
+        if self.teacher is None and self.teacher_option:
+            raise UserError("--teacher-option is a setting of the teacher; add --teacher MODEL")
+        self.chosen_teacher()
         return self
 
     @model_validator(mode="after")
@@ -180,6 +186,13 @@ class RaftSettings(LoraSettings, RunSettings):
         """The settings that all runs of the training have in common."""
         names = RunSettings.model_fields.keys() - set(_NOT_OF_PHASES)
         return RunSettings(**{name: value for name, value in self if name in names})
+
+    def chosen_teacher(self) -> Teacher | None:
+        """The teacher with its settings; ``None`` if the model learns from its own samples."""
+        if self.teacher is None:
+            return None
+        student = self.phase_settings().model_copy(update={"temperature": self.train_temperature})
+        return Teacher.of(str(self.teacher), student, self.teacher_option)
 
 
 class FullSettings(RaftSettings):

@@ -21,6 +21,7 @@ from halo_forge.hardware.figures import summarize_hardware
 from halo_forge.hardware.session import decode_session
 from halo_forge.metrics import mean_pass_at_k, mean_rate, pass_at_k
 from halo_forge.raft.plan import CyclePaths, Plan, RunPaths
+from halo_forge.raft.teacher import teacher_cost
 from halo_forge.raft.training import TrainFigures, loss_start_and_end
 from halo_forge.result import HardwareFigures, ProblemCount, Result
 from halo_forge.results import load_results
@@ -179,6 +180,7 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
     concepts = dict(zip(plan.test, plan.concepts, strict=True))
     return {
         "model": plan.model,
+        **({} if plan.teacher is None else {"teacher": _teacher(paths.cycle(1))}),
         "chosen_cycle": chosen,
         "final_model": str(paths.cycle(chosen).final_model),
         "resumed": resumed,
@@ -190,6 +192,13 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
         "plan": plan.identity(),
         "halo_forge": __version__,
     }
+
+
+def _teacher(first: CyclePaths) -> JSONObject:
+    """The teacher's name, and the tokens, money, time and energy of its samples."""
+    drawn = json.loads(first.record.read_bytes())["drawn"]
+    cost = teacher_cost(Result.model_validate_json(first.samples.read_bytes()))
+    return cost | {"seconds": drawn["seconds"], "energy_wh": energy_wh(drawn["hardware"])}
 
 
 def _cycle_record(cycle_paths: CyclePaths) -> JSONObject:

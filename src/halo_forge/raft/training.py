@@ -223,7 +223,7 @@ class Job:
     Attributes:
         base: directory of the weights that training starts from.
         examples: file written by `halo_forge.raft.examples.write_examples`.
-        place: an empty directory for `ADAPTER`, `FINAL_MODEL` and `FIGURES`.
+        place: the directory for `ADAPTER`, `FINAL_MODEL`, `FIGURES` and the checkpoints.
         processes: the number of training processes, one for each GPU.
         trial: make a single step, and save nothing.
     """

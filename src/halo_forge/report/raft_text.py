@@ -26,6 +26,7 @@ from halo_forge.results.raft_run import (
     PairedDifference,
     RaftRun,
     SampleFigures,
+    TeacherCost,
     read_run,
 )
 from halo_forge.types import Estimate, JSONObject
@@ -35,7 +36,8 @@ FEW = 30  # test problems; with fewer, hardly any gain can be distinguished from
 
 def headline(run: RaftRun) -> str:
     """One line that names the trained model, the problem set and the number of cycles."""
-    return f"RAFT of {run.model} on {run.plan['prompts']}: {pluralise(len(run.cycles), 'cycle')}"
+    taught = "" if run.teacher is None else f", taught by {run.teacher.name}"
+    return f"RAFT of {run.model} on {run.plan['prompts']}{taught}: {pluralise(len(run.cycles), 'cycle')}"
 
 
 def headroom(run: RaftRun) -> tuple[str, str] | None:
@@ -85,12 +87,15 @@ def difference_in_words(found: PairedDifference) -> str:
 
 def sentences(run: RaftRun) -> Iterator[str]:
     """Yield notes for a RAFT report: how the cycle was chosen, how to read the tests, and how long the run took."""
+    if run.teacher is not None:
+        yield _about_teacher(run.teacher)
     yield _choice(run)
     if run.tests:
         yield from _about_tests(run)
     if SHAM in run.tests:
+        samples = "samples" if run.teacher is None else "of the teacher's samples,"
         yield (
-            "sham: the same training on as many samples kept at random. A gain that it has too does not come from "
+            f"sham: the same training on as many {samples} kept at random. A gain that it has too does not come from "
             "the verifier."
         )
     resumed = f"resumed {'once' if run.resumed == 1 else f'{run.resumed} times'}" if run.resumed else ""
@@ -118,6 +123,18 @@ def warnings(run: RaftRun) -> Iterator[str]:
             f"{pair_in_words(pair)}: not measured alike ({'; '.join(why)}), so the difference may not come from "
             "training; start again with --fresh, or test both with benchmark run"
         )
+
+
+def _about_teacher(teacher: TeacherCost) -> str:
+    amounts = (
+        (teacher.prompt_tokens, "{:,} prompt tokens".format),
+        (teacher.completion_tokens, "{:,} generated tokens".format),
+        (teacher.seconds, format_seconds),
+        (teacher.energy_wh, "{:.3g} Wh".format),
+        (teacher.usd, "{:.4f} USD".format),
+    )
+    cost = ", ".join(show(amount) for amount, show in amounts if amount is not None) or "not measured"
+    return f"The teacher {teacher.name} wrote the samples of cycle 1. Their cost: {cost}."
 
 
 def _choice(run: RaftRun) -> str:

@@ -32,6 +32,7 @@ class Dropped(StrEnum):
     NOT_JUDGED = "not judged"
     NOT_GOOD_ENOUGH = "not good enough"
     CUT_OFF = "did not end by itself"
+    TOO_LONG = "too long for the student"
     SOLVED = "of a problem that is solved anyway"
     REPEATED = "the same program as another one"
     OVER_CAP = "more than enough of its problem"
@@ -135,6 +136,18 @@ Difference = PairedDifference  # the released name
 
 
 @dataclass(frozen=True, slots=True)
+class TeacherCost:
+    """The model that wrote the first cycle's samples, and what all its tries cost. Unknown amounts are ``None``."""
+
+    name: str
+    prompt_tokens: int | None
+    completion_tokens: int | None
+    usd: Number
+    seconds: Number
+    energy_wh: Number
+
+
+@dataclass(frozen=True, slots=True)
 class RaftRun:
     """A complete RAFT run.
 
@@ -159,6 +172,7 @@ class RaftRun:
     apart: Mapping[str, tuple[str, ...]]
     plan: JSONObject
     seconds: Number = None
+    teacher: TeacherCost | None = None
 
     @property
     def trainings(self) -> tuple[Cycle, ...]:

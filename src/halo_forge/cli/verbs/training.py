@@ -79,6 +79,22 @@ class CycleOptions(Options):
     cycles: Annotated[
         int | None, Option(metavar="N", help="Cycles of sampling, judging, selecting and training.", show_default="2")
     ] = None
+    teacher: Annotated[
+        str | None,
+        options.path_option(
+            metavar="MODEL",
+            help="Another model, or a server's URL, that writes the first cycle's samples.",
+            autocompletion=completion.models,
+        ),
+    ] = None
+    teacher_option: Annotated[
+        list[str] | None,
+        Option(
+            metavar="KEY=VALUE",
+            help="An option of benchmark run for the teacher alone, such as think-budget=4096, concurrency=8 or "
+            "price-in=0.5; repeatable.",
+        ),
+    ] = None
     train_samples: Annotated[
         int | None, Option(metavar="N", help="Samples for each training problem.", show_default="8")
     ] = None
@@ -113,12 +129,12 @@ class RaftOptions(
 ):
     """The options of ``raft train``."""
 
-    COMMON: ClassVar[tuple[str, ...]] = ("model", "prompts", "cycles", "max_tokens", "output", "export")
+    COMMON: ClassVar[tuple[str, ...]] = ("model", "prompts", "cycles", "teacher", "max_tokens", "output", "export")
     LEFT_OUT: ClassVar = {
         "shard": "a training needs the samples of all problems",
         "model_name": "results are named after the base model and the cycles",
-        "concurrency": "a server's model cannot be trained",
-        "request_field": "a server's model cannot be trained",
+        "concurrency": "a server's model cannot be trained; a teacher takes it with --teacher-option",
+        "request_field": "a server's model cannot be trained; a teacher takes it with --teacher-option",
         "greedy": "training needs varied samples; for a greedy test, give --samples 1 --temperature 0",
         "sampling": "the base and the trained model must be sampled alike, whatever their files say",
         "protocol": "the model would learn another harness's prompt; measure it with benchmark run afterwards",
@@ -126,8 +142,8 @@ class RaftOptions(
         "n_few_shot": "the model would learn to answer only after the examples",
         "k": "the summary has pass@k for every usual k that the samples allow",
         "metrics": "benchmark compare calculates them from the run's results",
-        "price_in": "the model runs on this machine",
-        "price_out": "the model runs on this machine",
+        "price_in": "the model runs on this machine; a teacher takes it with --teacher-option",
+        "price_out": "the model runs on this machine; a teacher takes it with --teacher-option",
         "results_jsonl": "each phase has its own sample file, with the verdicts",
         "rejudge": "later cycles were trained on the stored verdicts",
     }
@@ -162,6 +178,8 @@ Examples:
       --cycles 2 --control sham --max-tokens 192
   halo-forge benchmark full --model Qwen/Qwen2.5-Coder-0.5B --cycles 2
   halo-forge benchmark full --model org/model -p humaneval --cycles 3
+  halo-forge benchmark full --model smollm2-135m --prompts composed \\
+      --teacher HuggingFaceTB/SmolLM2-360M-Instruct
 
 Run the same command again to resume a run that was stopped or killed.
 
@@ -173,7 +191,18 @@ Exit status: 0 done, 2 a mistake in the command or its files, 3 something failed
 class FullOptions(RaftOptions):
     """The options of ``benchmark full``: those of ``raft train``, and those of the test."""
 
-    COMMON = ("model", "prompts", "train_prompts", "train_only", "test_share", "cycles", "control", "output", "html")
+    COMMON = (
+        "model",
+        "prompts",
+        "train_prompts",
+        "train_only",
+        "test_share",
+        "cycles",
+        "teacher",
+        "control",
+        "output",
+        "html",
+    )
 
     prompts: Annotated[str, options.PROMPTS] = "demo"
     output: Annotated[str | None, _FULL_DIRECTORY] = None

@@ -12,7 +12,6 @@ import gc
 import json
 import os
 import sys
-import time
 import warnings
 from pathlib import Path
 
@@ -60,12 +59,11 @@ def main(path: str) -> int:
 
 def _train(job: Job, report_progress: ReportProgress) -> None:
     trainer = LoraTrainer(job, report_progress)
-    started = time.monotonic()
     trainer.train()
     if job.trial or not _is_first():
         return
     check_losses(trainer.steps, trainer.pass_steps)  # before merging, which takes a while
-    figures = trainer.compare_and_save(time.monotonic() - started)
+    figures = trainer.compare_and_save()
     check_figures(figures)
     job.write_figures(figures)
 

@@ -1,7 +1,7 @@
 """Trains a LoRA adapter (PEFT) on a base model with TRL's SFTTrainer, on already tokenized examples.
 
 The adapter is then merged in float32. The merged weights are compared with base plus adapter before they are rounded to
-the base's original data type.
+the base's original data type. An interrupted training resumes from its last checkpoint, and ends with the same weights.
 
 Limits: CUDA and ROCm have not been tested. A step is only reproducible on the same machine with the same number of
 threads: the seed is fixed, but torch's order of additions is not controlled.
@@ -11,7 +11,9 @@ from __future__ import annotations
 
 import gc
 import os
-from collections.abc import Callable
+import random
+import time
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -21,6 +23,7 @@ import peft
 import torch
 import transformers
 import trl
+from transformers.trainer_pt_utils import get_length_grouped_indices
 
 from halo_forge.errors import TrainingError
 from halo_forge.models.base import SamplingSettings
@@ -37,6 +40,7 @@ from halo_forge.models.transformers.load import (
     read_tokenizer,
     stored_dtype,
 )
+from halo_forge.raft.checkpoints import Checkpoint, Checkpoints, interval
 from halo_forge.raft.examples import read_examples
 from halo_forge.raft.train.checks import against_base, against_merged, change
 from halo_forge.raft.training import ADAPTER, FINAL_MODEL, Job, Step, TrainFigures, check_step, default_learning_rate
@@ -82,21 +86,31 @@ class LoraTrainer:
         )
         self.model = peft.get_peft_model(base, lora)  # the adapter is float32, whatever the base is
         self.model.peft_config["default"].base_model_name_or_path = os.path.abspath(job.base)
-        self.steps: list[Step] = []
+        self._checkpoints = Checkpoints(job)
+        self._resumed = self._checkpoints.latest()
+        if int(os.environ.get("RANK", "0")) == 0:  # a stale one would look complete while TRL overwrites it
+            self._checkpoints.remove_all_but(self._resumed)
+        self.steps: list[Step] = [] if self._resumed is None else list(self._resumed.steps)
         self.pass_steps = self.settings.pass_steps(len(self.examples))
-        self._callback = _StepCallback(self.steps, report_progress)
+        self._callback = _StepCallback(self.steps, report_progress, self._checkpoints, self._resumed)
 
     def train(self) -> None:
-        """Run all training steps."""
+        """Run the training steps that no checkpoint has."""
         settings = self.settings
         steps = 1 if self.job.trial else settings.planned_steps(len(self.examples))
+        resumed = None if self._resumed is None else str(self._resumed.directory)
+        if resumed is not None:
+            self._report_progress(stage=f"resuming from the checkpoint of step {len(self.steps)} of {steps}")
+        if len(self.steps) == steps:  # the library would make one step more
+            peft.set_peft_model_state_dict(self.model, peft.load_peft_weights(resumed, device=self.device))
+            return
         data = datasets.Dataset.from_list([{"input_ids": e.input_ids, "labels": e.labels} for e in self.examples])
         rate = settings.learning_rate
         if rate is None:
             rate = default_learning_rate(self.config.get_text_config().hidden_size)
         ours = replace(settings, batch=max(1, settings.batch // int(os.environ.get("WORLD_SIZE", "1"))))
         arguments = trl.SFTConfig(
-            output_dir=str(self.job.place / "trainer"),
+            output_dir=str(self._checkpoints.folder),
             max_steps=steps,
             per_device_train_batch_size=ours.at_once,
             gradient_accumulation_steps=ours.batch // ours.at_once,
@@ -110,12 +124,12 @@ class LoraTrainer:
             padding_free=False,
             dataset_kwargs={"skip_prepare_dataset": True},
             bf16=False,  # no autocast, which would convert all weights to bfloat16 again and again
-            train_sampling_strategy="group_by_length",
             gradient_checkpointing=self.device != "cpu",
             use_cpu=self.device == "cpu",
             logging_steps=1,
             logging_nan_inf_filter=False,
-            save_strategy="no",
+            save_strategy="no" if self.job.trial else "steps",
+            save_steps=interval(steps),
             report_to="none",
             disable_tqdm=True,
             seed=settings.seed,
@@ -129,7 +143,7 @@ class LoraTrainer:
             processing_class=self.tokenizer,
             callbacks=[] if self.job.trial else [self._callback],
         )
-        trainer.train()
+        trainer.train(resume_from_checkpoint=resumed)
 
     def _in_bf16(self) -> bool:
         if self.settings.bf16 is not None:
@@ -139,7 +153,7 @@ class LoraTrainer:
             return capabilities is not None and bool(capabilities().get("avx512_bf16", False))
         return bool(torch.cuda.is_bf16_supported(including_emulation=False))
 
-    def compare_and_save(self, seconds: float) -> TrainFigures:
+    def compare_and_save(self) -> TrainFigures:
         """Save the adapter and the merged weights, and return the figures of the training.
 
         For the figures, the trained model is compared with the base model and with the merged weights.
@@ -171,7 +185,7 @@ class LoraTrainer:
             logit_gap=gap,
             rounding_gap=rounding,
             tokens=self._callback.tokens,
-            seconds=seconds,
+            seconds=self._callback.seconds,
             device=self.device,
             dtype="bfloat16" if self._in_bf16() else "float32",
             versions={
@@ -208,8 +222,34 @@ class LoraTrainer:
             config.save_pretrained(directory)
 
 
+class _ByLength:
+    """A sampler that batches examples of similar length, in an order that depends only on the seed and the epoch.
+
+    The library's own sampler draws from torch's global generator, so a resumed epoch would get another order. Some
+    examples would then be learned twice, and others not at all.
+    """
+
+    def __init__(self, lengths: list[int], batch: int, seed: int) -> None:
+        self._lengths, self._batch, self._seed = lengths, batch, seed
+        self._epoch = 0
+
+    def set_epoch(self, epoch: int) -> None:
+        self._epoch = epoch
+
+    def __len__(self) -> int:
+        return len(self._lengths)
+
+    def __iter__(self) -> Iterator[int]:
+        generator = torch.Generator().manual_seed(random.Random(f"{self._seed} {self._epoch}").getrandbits(32))
+        return iter(get_length_grouped_indices(self._lengths, self._batch, generator=generator))
+
+
 class _SFTTrainer(trl.SFTTrainer):  # type: ignore[misc]  # trl has no types here
-    """SFTTrainer with a warm-up that starts above 0. The library's first step has a learning rate of 0."""
+    """SFTTrainer with `_ByLength`, and a warm-up that starts above 0, where the library's starts at 0."""
+
+    def _get_train_sampler(self, _dataset: Any = None) -> _ByLength:
+        lengths = [len(ids) for ids in self.train_dataset["input_ids"]]
+        return _ByLength(lengths, self.args.train_batch_size * self.args.gradient_accumulation_steps, self.args.seed)
 
     def create_scheduler(self, num_training_steps: int, optimizer: Any = None) -> Any:
         warm = int(self.args.warmup_steps * num_training_steps)
@@ -222,16 +262,29 @@ class _SFTTrainer(trl.SFTTrainer):  # type: ignore[misc]  # trl has no types her
 
 
 class _StepCallback(transformers.TrainerCallback):  # type: ignore[misc]  # transformers has no types here
-    """Reports each step, and stops a training that has gone wrong.
+    """Reports each step, completes each checkpoint, and stops a training that has gone wrong.
 
     Attributes:
-        tokens: number of training tokens so far, as counted by the trainer.
+        tokens, seconds: the training tokens and the time so far, including those before the `resumed` checkpoint.
     """
 
-    def __init__(self, steps: list[Step], report_progress: ReportProgress) -> None:
-        self.tokens: int | None = None
+    def __init__(
+        self, steps: list[Step], report_progress: ReportProgress, checkpoints: Checkpoints, resumed: Checkpoint | None
+    ) -> None:
+        self.tokens: int | None = 0 if resumed is None else resumed.tokens
+        self.seconds = 0.0 if resumed is None else resumed.seconds
+        self._earlier_tokens = self.tokens
+        self._started = time.monotonic() - self.seconds
         self._steps = steps
         self._report_progress = report_progress
+        self._checkpoints = checkpoints
+
+    def on_save(self, _args: Any, state: Any, _control: Any, **_more: Any) -> None:
+        if torch.distributed.is_available() and torch.distributed.is_initialized():
+            torch.distributed.barrier()  # each process writes the state of its own random generators
+        if state.is_world_process_zero:
+            directory = self._checkpoints.folder / f"checkpoint-{state.global_step}"
+            self._checkpoints.commit(Checkpoint(directory, tuple(self._steps), self.tokens, self.seconds))
 
     def on_log(self, _args: Any, state: Any, _control: Any, logs: dict[str, Any], **_more: Any) -> None:
         if "grad_norm" not in logs:
@@ -242,6 +295,8 @@ class _StepCallback(transformers.TrainerCallback):  # type: ignore[misc]  # tran
         loss, norm, rate = (float(logs[name]) for name in ("loss", "grad_norm", "learning_rate"))
         step = Step(int(state.global_step), loss, norm, rate, entropy, accuracy)
         self._steps.append(step)
-        self.tokens = None if "num_tokens" not in logs else int(logs["num_tokens"])
+        counted = logs.get("num_tokens")  # since this process started
+        self.tokens = None if counted is None or self._earlier_tokens is None else self._earlier_tokens + int(counted)
+        self.seconds = time.monotonic() - self._started
         self._report_progress(step=[step.number, state.max_steps, step.loss, step.grad_norm, step.learning_rate])
         check_step([one.grad_norm for one in self._steps], step.loss)
