@@ -11,10 +11,22 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from importlib.machinery import ModuleSpec
 
-    from halo_forge.api import compare, decide, full, problems_from_repo, run, score, suite, train_raft, train_sft
+    from halo_forge.api import (
+        compare,
+        decide,
+        export,
+        full,
+        problems_from_repo,
+        run,
+        score,
+        suite,
+        train_raft,
+        train_sft,
+    )
     from halo_forge.comparison import Comparison, Leaderboard
     from halo_forge.comparison.decision import Decision
     from halo_forge.errors import HaloForgeError, UserError
+    from halo_forge.exporting.spec import DataExport
     from halo_forge.from_repo.spec import RepositorySet
     from halo_forge.judge import Judge
     from halo_forge.raft.result import TrainingResult
@@ -24,6 +36,7 @@ __version__ = "0.1.0"
 
 __all__ = [
     "Comparison",
+    "DataExport",
     "Decision",
     "HaloForgeError",
     "Judge",
@@ -34,6 +47,7 @@ __all__ = [
     "UserError",
     "compare",
     "decide",
+    "export",
     "full",
     "problems_from_repo",
     "run",
@@ -45,6 +59,7 @@ __all__ = [
 
 _MODULES = {
     "Comparison": "comparison",
+    "DataExport": "exporting.spec",
     "Decision": "comparison.decision",
     "HaloForgeError": "errors",
     "Judge": "judge",

@@ -11,6 +11,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext
 from dataclasses import replace
+from importlib.resources import files
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -19,8 +20,17 @@ import pytest
 
 from halo_forge.errors import TrainingError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.raft.checkpoints import Checkpoints
-from halo_forge.raft.examples import IGNORED, Example, load_tokenizer, read_examples, to_example, write_examples
+from halo_forge.raft.examples import (
+    IGNORED,
+    Example,
+    from_teacher,
+    load_tokenizer,
+    read_examples,
+    to_example,
+    write_examples,
+)
 from halo_forge.raft.phases import Trainer
 from halo_forge.raft.plan import CyclePaths
 from halo_forge.raft.training import (
@@ -72,6 +82,11 @@ def shared_base(small_directory: Path, tmp_path_factory: pytest.TempPathFactory)
     place = tmp_path_factory.mktemp("shared") / "base"
     small_model("llama", small_directory, place, num_hidden_layers=FEW_LAYERS)
     return place
+
+
+@pytest.fixture(scope="module")
+def small_tokenizer(small_directory: Path) -> Any:
+    return transformers.AutoTokenizer.from_pretrained(small_directory)
 
 
 @pytest.fixture
@@ -155,6 +170,36 @@ def test_a_model_that_knows_several_ends_keeps_the_one_it_wrote(model_directory:
     words = load_tokenizer(model_directory, SamplingSettings())
     for end in words.eos_token_ids:
         assert to_example(words, ASK, Sample("p", 0, "x", token_ids=(104, end)), 1).answer == (104, end)
+
+
+@pytest.mark.parametrize(
+    "taught",
+    [
+        Sample("p", 0, "<think>\nHm.\n</think>\n\nhello", token_ids=(7, END)),
+        Sample("p", 0, "Hm.\n</think>\n\nhello"),
+        Sample("p", 0, "<|channel|>analysis<|message|>Hm.<|end|><|start|>assistant<|channel|>final<|message|>hello"),
+        Sample("p", 0, "hello", reasoning="Hm."),
+    ],
+)
+@pytest.mark.parametrize(
+    ("template", "thinking", "learned"),
+    [
+        ("smollm2", None, "hello"),
+        ("qwen3_instruct_2507", None, "hello"),
+        ("qwen3", False, "hello"),
+        ("qwen3", None, "<think>\nHm.\n</think>\n\nhello"),
+        ("qwen3_thinking_2507", None, "Hm.\n</think>\n\nhello"),
+    ],
+)
+def test_a_teachers_thinking_is_learned_only_by_a_student_that_thinks(
+    small_tokenizer: Any, taught: Sample, template: str, thinking: bool | None, learned: str
+) -> None:
+    """The templates are the models' own, as TRL ships them."""
+    small_tokenizer.chat_template = (files("trl") / "chat_templates" / f"{template}.jinja").read_text()
+    student = PromptTokenizer(small_tokenizer, {END}, SamplingSettings(thinking=thinking), "student")
+    example = from_teacher(student, ASK, taught, 1)
+    assert small_tokenizer.decode(example.answer) == f"{learned}<|im_end|>"
+    assert list(example.prompt) == student.encode(prompt_for(ASK, student.settings))
 
 
 def test_examples_come_back_as_they_were(tmp_path: Path) -> None:

@@ -397,3 +397,27 @@ def test_a_switch_that_the_model_lacks_is_refused_before_anything_is_written(sha
     answer = shared("raft", "train", "-m", "model", "-p", "train.jsonl", "--thinking", "off", "-o", "refused")
     assert answer.complaint.startswith("error: --thinking")
     assert not (shared.directory / "refused").exists()
+
+
+@TRAINABLE
+@pytest.mark.nightly
+def test_a_teacher_writes_the_first_cycle_and_the_student_the_second(shared: CommandLine) -> None:
+    texts = ["1", "2", "3", "4", "= =", "5" * 5000]  # one is wrong, and one does not fit into the student's context
+    counts = {"n_tokens": 2, "prompt_tokens": 3}
+    shared.write("big.jsonl", *({"problem_id": word, "text": text, **counts} for word in WORDS for text in texts))
+    prices = ("--teacher-option", "price-in=1000", "--teacher-option", "price-out=2000")
+    sizes = ("--cycles", "2", "--train-samples", "6", "--dev-share", "0", "--solved-above", "0.5", "--control", "sham")
+    command = (*FULL, *QUICK, *sizes, *prices, "--output", "taught", "--teacher")
+    assert "--teacher" in shared(*command, "scripted:misspelt.jsonl").complaint
+    done = shared(*command, "scripted:big.jsonl", timeout=600)
+    assert done.status == 0, done.err
+    summary = shared.json("taught/summary.json")
+    cost = {"name": "big", "prompt_tokens": 144, "completion_tokens": 96, "usd": pytest.approx(0.336)}
+    assert {name: summary["teacher"][name] for name in cost} == cost
+    assert "The teacher big wrote the samples of cycle 1. Their cost: 144 prompt tokens" in done.out
+    first, second = summary["cycles"]
+    assert (first["drawn"]["model"]["name"], second["drawn"]["model"]["name"]) == ("big", "cycle_1")
+    assert first["selection"]["kept"] == 32  # although the teacher solves each problem more often than --solved-above
+    assert {cycle for _, cycle, _ in summary["sham"]["selection"]["samples"]} == {1}
+    assert summary["sham"]["selection"]["dropped"]["too long for the student"] == 8
+    assert "teacher.model" in shared(*command, "scripted:./big.jsonl").complaint

@@ -15,9 +15,11 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from halo_forge.api.signatures import (
     Contender,
+    Exported,
     PathLike,
     Prompts,
     like_decide,
+    like_export,
     like_from_repo,
     like_full,
     like_raft,
@@ -28,6 +30,7 @@ from halo_forge.api.signatures import (
 from halo_forge.errors import HaloForgeError, UserError
 from halo_forge.events import Event, Finished, Listener, Note
 from halo_forge.experiments.decide_settings import DecideSettings
+from halo_forge.exporting.spec import DataExport, ExportSettings, ExportSpec
 from halo_forge.from_repo.spec import FromRepoSettings, FromRepoSpec, RepositorySet
 from halo_forge.models.function import ModelFunction
 from halo_forge.raft.result import TrainingResult
@@ -214,6 +217,24 @@ def problems_from_repo(repository: PathLike, **settings: Any) -> RepositorySet:
     return made
 
 
+@like_export(ExportSettings)
+def export(source: Exported | Sequence[Exported], **settings: Any) -> DataExport:
+    """Write verified answers, or problems, as a file for a trainer, as ``halo-forge data export`` does.
+
+    The keywords are its options, of which `output` is required.
+
+    Args:
+        source: one or several results, their files or folders; for the formats ``grpo`` and ``verl``, a problem set.
+
+    Raises:
+        UserError: a mistake in the arguments or their files.
+    """
+    given = source if isinstance(source, list | tuple) else [source]
+    fields = {"sources": [one.path if isinstance(one, Result) else one for one in given], **settings}
+    made: DataExport = _call("halo_forge.exporting.data:export_data", ExportSpec, fields)
+    return made
+
+
 def _call(task: str, spec_type: type[Settings], fields: Mapping[str, Any]) -> Any:
     """Validate `fields` as a `spec_type`, and call the function `task` with that spec in a child process."""
     with _errors_about_keywords(), _listening() as listener:
@@ -259,6 +280,7 @@ def _errors_about_keywords() -> Iterator[None]:
 
 
 _FIELDS = RunSpec.model_fields | FullSpec.model_fields | SftSpec.model_fields | FromRepoSpec.model_fields
+_FIELDS |= ExportSpec.model_fields
 _OPTION = re.compile(r"(?<![\w/-])--([a-z-]+)")
 
 

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, get_args
 
 from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE
+from halo_forge.exporting.spec import DataExport
 from halo_forge.from_repo.spec import NOT_FOR_FROM_REPO, RepositorySet
 from halo_forge.models.function import ModelFunction
 from halo_forge.raft.result import TrainingResult
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
 PathLike = str | os.PathLike[str]
 Prompts = PathLike | Iterable[Mapping[str, Any]]
 Contender = PathLike | ModelFunction | Result
+Exported = PathLike | Result
 _Returned = TypeVar("_Returned")
 _Keywords = ParamSpec("_Keywords")
 
@@ -73,6 +75,12 @@ class _FromRepoFunction(Protocol[_Keywords]):
     def __call__(self, repository: PathLike, *_: _Keywords.args, **settings: _Keywords.kwargs) -> RepositorySet: ...
 
 
+class _ExportFunction(Protocol[_Keywords]):
+    def __call__(
+        self, source: Exported | Sequence[Exported], *_: _Keywords.args, **settings: _Keywords.kwargs
+    ) -> DataExport: ...
+
+
 def like_run(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Result]], _RunFunction[_Keywords]]:
     """A decorator that declares the fields of `settings` as the keywords of `run`, for type checkers and editors."""
     return lambda function: _with_keywords(function, settings)
@@ -116,6 +124,13 @@ def like_from_repo(
 ) -> Callable[[Callable[..., RepositorySet]], _FromRepoFunction[_Keywords]]:
     """A decorator that declares the fields of `settings` as the keywords of `problems_from_repo`."""
     return lambda function: _with_keywords(function, settings, NOT_FOR_FROM_REPO)
+
+
+def like_export(
+    settings: Callable[_Keywords, object],
+) -> Callable[[Callable[..., DataExport]], _ExportFunction[_Keywords]]:
+    """A decorator that declares the fields of `settings` as the keywords of `export`."""
+    return lambda function: _with_keywords(function, settings)
 
 
 def _with_keywords(

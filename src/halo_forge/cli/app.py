@@ -17,7 +17,7 @@ from halo_forge import __version__
 from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USERS_MISTAKE
 from halo_forge.cli.commands import Options, add_command
 from halo_forge.cli.terminal import err
-from halo_forge.cli.verbs import benchmark, decide, from_repo, serve, tools, training
+from halo_forge.cli.verbs import benchmark, decide, export, from_repo, serve, tools, training
 from halo_forge.errors import Cancelled, HaloForgeError, TooFewProblems, UserError
 
 _STDOUT = 1
@@ -66,6 +66,8 @@ add_command(raft, "train", training.RAFT_HELP, training.RaftOptions, "training:r
 add_command(tools.data, "prepare", tools.PREPARE_HELP, tools.PrepareOptions, "data_prepare:prepare_set")
 add_command(tools.data, "check", tools.CHECK_HELP, tools.CheckOptions, "data_check:check_set")
 add_command(tools.data, "from-repo", from_repo.HELP, from_repo.FromRepoOptions, "from_repo:from_repo")
+add_command(tools.data, "export", export.DATA_HELP, export.DataExportOptions, "export_data:run_export")
+add_command(tools.models, "export", export.MODEL_HELP, export.ModelExportOptions, "export_model:run_export")
 add_command(tools.verifiers, "list", tools.VERIFIERS_HELP, Options, "tools:list_verifiers")
 
 app.add_typer(benchmarks, name="benchmark")

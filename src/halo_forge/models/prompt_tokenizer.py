@@ -116,6 +116,10 @@ class PromptTokenizer:
         ids: list[int] = self._tokenizer(text, add_special_tokens=False)["input_ids"]
         return ids
 
+    def token_text(self, token: int) -> str:
+        """The text of one token, also of a special one."""
+        return str(self._tokenizer.decode([token], clean_up_tokenization_spaces=False))
+
     def decode(self, prompt: Sequence[int], answer: Sequence[int]) -> str:
         """Decode the tokens of `answer`, dropping special tokens except for thinking tags such as ``<think>``."""
         before = list(prompt[-_CONTEXT:])

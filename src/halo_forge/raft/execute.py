@@ -18,6 +18,7 @@ from halo_forge.problems.base import problems_hash
 from halo_forge.raft.enums import Control, Keep
 from halo_forge.raft.examples import load_tokenizer
 from halo_forge.raft.export import check_exportable, export
+from halo_forge.raft.forgeable import without_forgeable
 from halo_forge.raft.loop import Cycles, run
 from halo_forge.raft.page import files_of_run, write_raft_page
 from halo_forge.raft.phases import Runner, Trainer, check_installed, measure_training
@@ -148,7 +149,10 @@ def _choose_problems(spec: RaftSpec | FullSpec, listener: Listener) -> _Problems
     refuse_overlap(parts.train, parts.dev)
     if isinstance(spec, FullSpec) and len(parts.test) < FEW:
         listener(Note(f"note: {len(parts.test)} problems test; a gain is hard to tell from luck with fewer than {FEW}"))
-    return problems if spec.allow_in_process else replace(problems, parts=_without_forgeable(parts, listener))
+    if spec.allow_in_process:
+        return problems
+    train = without_forgeable(parts.train, listener, "train on", "trained on")
+    return replace(problems, parts=replace(parts, train=train))
 
 
 def _train_prompts(spec: RaftSpec | FullSpec) -> str | None:
@@ -168,24 +172,6 @@ def _train_prompts(spec: RaftSpec | FullSpec) -> str | None:
 def _refuse_test_set(option: str, name: str) -> None:
     if name in TRAINING_SETS:
         raise UserError(f"{option} {name}: these problems only test; train on {TRAINING_SETS[name]}")
-
-
-def _without_forgeable(parts: Split, listener: Listener) -> Split:
-    """Remove the training problems from a repository whose tests run in the answer's process, and can be fooled.
-
-    Other problems whose tests share the answer's process stay, with a warning.
-    """
-    train = tuple(problem for problem in parts.train if not (problem.in_process and problem.blank))
-    why = "their tests run in the answer's process, where a model can learn to forge a pass"
-    advice = "--allow-in-process takes them"
-    if not train:
-        raise UserError(f"no problem is left to train on: {why}; {advice}")
-    if marked := len(parts.train) - len(train):
-        listener(Note(f"note: {marked} of {len(parts.train)} problems are not trained on: {why}; {advice}"))
-    if shared := sum(problem.shares_process for problem in train):
-        silenced = "--allow-in-process hides this warning"
-        listener(Note(f"warning: {shared} of {len(train)} problems are trained on although {why}; {silenced}"))
-    return replace(parts, train=train)
 
 
 def _output(spec: RaftSpec | FullSpec, model_name: str) -> Path:

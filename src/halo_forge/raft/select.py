@@ -1,6 +1,6 @@
 """Selects the samples that a model is trained on: rewards, normalised programs, and the rules of selection.
 
-Pure functions; each dropped sample is counted under one reason.
+Each dropped sample is counted under one reason.
 
 Sources: best of K for each prompt, and fresh samples in every cycle (RAFT, arXiv:2304.06767); a cap for each problem,
 and training from the base again (ReST-EM, arXiv:2312.06585); *distinct* correct solutions are what helps (RFT,
@@ -14,7 +14,7 @@ import hashlib
 import re
 import warnings
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from halo_forge.errors import JudgeError
@@ -164,6 +164,23 @@ class TrainingSelection:
 Selection = TrainingSelection  # the released name
 
 
+class Sieve:
+    """Lets each program of a problem pass once, and at most `cap` programs for each problem."""
+
+    def __init__(self, cap: int) -> None:
+        self._cap = cap
+        self._programs: set[tuple[str, Hashable]] = set()
+        self._counts: Counter[tuple[str, Hashable]] = Counter()
+
+    def drops(self, problem_id: str, program: Hashable, group: Hashable = None) -> Dropped | None:
+        """Why the next sample is dropped; ``None`` if it passes. Each `group` of a problem has a cap of its own."""
+        if (problem_id, program) in self._programs:
+            return Dropped.REPEATED
+        self._programs.add((problem_id, program))
+        self._counts[problem_id, group] += 1
+        return Dropped.OVER_CAP if self._counts[problem_id, group] > self._cap else None
+
+
 def select(
     candidates: Iterable[TrainingCandidate], program: Program, rules: Rules, fits: Fits = _always
 ) -> TrainingSelection:
@@ -177,9 +194,8 @@ def select(
     solved = _solved(judged, rules.solved_above)
     kept: list[TrainingCandidate] = []
     dropped: Counter[Dropped] = Counter()
-    programs: set[tuple[str, str | None]] = set()
-    per_problem: Counter[str] = Counter()
-    for candidate in sorted(candidates, key=lambda c: (len(c.history), _random_key(c, rules.seed))):
+    sieve = Sieve(rules.per_problem)
+    for candidate in sorted(candidates, key=lambda c: (len(c.history), random_key(c, rules.seed))):
         name = candidate.sample.problem_id
         if candidate.verdict.outcome is Outcome.JUDGE_ERROR:
             dropped[Dropped.NOT_JUDGED] += 1
@@ -191,16 +207,11 @@ def select(
             dropped[Dropped.TOO_LONG] += 1
         elif name in solved:
             dropped[Dropped.SOLVED] += 1
-        elif (key := (name, program(candidate))) in programs:
-            dropped[Dropped.REPEATED] += 1
+        elif (reason := sieve.drops(name, program(candidate))) is not None:
+            dropped[reason] += 1
         else:
-            programs.add(key)
-            per_problem[name] += 1
-            if per_problem[name] > rules.per_problem:
-                dropped[Dropped.OVER_CAP] += 1
-            else:
-                kept.append(candidate)
-    kept.sort(key=lambda c: _random_key(c, rules.seed))
+            kept.append(candidate)
+    kept.sort(key=lambda c: random_key(c, rules.seed))
     return TrainingSelection(tuple(kept), {reason: dropped[reason] for reason in Dropped if dropped[reason]})
 
 
@@ -213,7 +224,7 @@ def select_randomly(
     do not fit are dropped as in `select`, because no verifier is needed to notice them.
     """
     candidates = list(candidates)
-    ended = sorted(filter(_ended, candidates), key=lambda c: _random_key(c, seed))
+    ended = sorted(filter(_ended, candidates), key=lambda c: random_key(c, seed))
     usable = list(filter(fits, ended))
     unusable = {Dropped.CUT_OFF: len(candidates) - len(ended), Dropped.TOO_LONG: len(ended) - len(usable)}
     dropped = {reason: number for reason, number in unusable.items() if number}
@@ -248,7 +259,7 @@ def _solved(candidates: Sequence[TrainingCandidate], share: float) -> set[str]:
     return {name for name, count in tried.items() if passed[name] > share * count}
 
 
-def _random_key(candidate: TrainingCandidate, seed: int) -> bytes:
+def random_key(candidate: TrainingCandidate, seed: int) -> bytes:
     """A random sort key that depends only on the sample and the seed, not on the order in a file."""
     sample, later = candidate.sample, "+" * len(candidate.history)
     return hashlib.sha256(f"{seed}\0{sample.problem_id}\0{candidate.cycle}\0{sample.index}{later}".encode()).digest()

@@ -4,7 +4,8 @@
 ``prompt``           the question; for a base model, the text to continue
 ``completion``       the answer
 ``messages``         instead, a conversation: ``[{"role": "user", "content": …}, …]``; every
-                     answer of the assistant is learned, each with the messages before it
+                     answer of the assistant is learned, each with the messages before it,
+                     unless it has ``"weight": 0``
 ===================  =====================================================================
 
 Other keys are ignored, and so are the first two if there are messages. Files are JSONL or a JSON list, compressed or
@@ -20,7 +21,7 @@ import os
 import threading
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, Literal
 
 from pydantic import AfterValidator, BaseModel
 from pydantic_core import PydanticCustomError
@@ -50,6 +51,7 @@ class MessageRecord(BaseModel):
 
     role: Annotated[str, AfterValidator(_role)]
     content: Characters
+    weight: Literal[0, 1] = 1
 
 
 class DataRecord(BaseModel):
@@ -115,6 +117,8 @@ class _Reader:
         return found
 
     def _examples(self, record: Record) -> Iterator[Example]:
+        if record.data.get("messages") is not None:  # `prompt` and `completion` may then be lists of messages
+            record = Record(record.number, {"messages": record.data["messages"]}, record.unit)
         data = checked(DataRecord, record, self.source)
         if data.messages is not None:
             yield from self._turns(data.messages, record)
@@ -131,7 +135,7 @@ class _Reader:
         if self.tokenizer.style is not PromptStyle.CHAT:
             what = "'messages' need a chat model, and this is a base model; give 'prompt' and 'completion'"
             raise self.source.bad(what, record)
-        conversation = [message.model_dump() for message in messages]
+        conversation = [message.model_dump(exclude={"weight"}) for message in messages]
         answers = [
             position for position, message in enumerate(messages) if message.role == "assistant" and position > 0
         ]
@@ -139,6 +143,8 @@ class _Reader:
             what = "no message is an answer (an assistant message after another one); add one, or leave the line out"
             raise self.source.bad(what, record)
         for position in answers:
+            if not messages[position].weight:
+                continue
             if not messages[position].content.strip():
                 what = f"'messages[{position}].content' is empty, where an answer is to be learned; fill it"
                 raise self.source.bad(what, record)

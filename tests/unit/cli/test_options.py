@@ -12,8 +12,9 @@ from typer.testing import CliRunner
 
 from halo_forge.cli.app import app
 from halo_forge.cli.options import JudgingOptions, ModelOptions, OutputOptions, ProblemOptions, SamplingOptions
-from halo_forge.cli.verbs import benchmark, decide, from_repo, serve, tools, training
+from halo_forge.cli.verbs import benchmark, decide, export, from_repo, serve, tools, training
 from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE, DecideSettings
+from halo_forge.exporting.spec import ExportSpec
 from halo_forge.from_repo.spec import NOT_FOR_FROM_REPO, FromRepoSettings
 from halo_forge.raft.spec import NOT_FOR_RAFT, FullSettings, RaftSettings, SftSettings
 from halo_forge.runs.spec import RunSettings, ScoreSettings
@@ -30,6 +31,8 @@ COMMANDS = {
     "data check": (tools.CheckOptions, (ProblemOptions, JudgingOptions)),
     "data prepare": (tools.PrepareOptions, (JudgingOptions,)),
     "data from-repo": (from_repo.FromRepoOptions, (JudgingOptions,)),
+    "data export": (export.DataExportOptions, (ProblemOptions,)),
+    "models export": (export.ModelExportOptions, (ProblemOptions, SamplingOptions, JudgingOptions)),
     "serve": (serve.ServeOptions, (JudgingOptions,)),
 }
 ROOT = typer.main.get_command(app)
@@ -64,6 +67,7 @@ def test_a_command_has_all_options_of_its_groups_or_says_why_not(command: str) -
         ("raft train", RaftSettings, NOT_FOR_RAFT),
         ("sft train", SftSettings, ()),
         ("data from-repo", FromRepoSettings, NOT_FOR_FROM_REPO),
+        ("data export", ExportSpec, ("prompts",)),
     ],
 )
 def test_every_option_is_a_setting_and_every_setting_an_option(command: str, settings: Any, refused: tuple) -> None:

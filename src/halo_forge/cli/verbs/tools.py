@@ -11,7 +11,7 @@ from halo_forge.cli import completion, options
 from halo_forge.cli.commands import Options
 from halo_forge.cli.options import JudgingOptions, ProblemOptions
 
-data = typer.Typer(no_args_is_help=True, help="Look at problem sets, prepare them and check them.")
+data = typer.Typer(no_args_is_help=True, help="Look at problem sets, prepare and check them, and export training data.")
 
 Set = Annotated[
     str,
@@ -105,7 +105,7 @@ class PrepareOptions(JudgingOptions):
     fresh: Annotated[bool, typer.Option("--fresh", help="Also prepare again what is there already.")] = False
 
 
-models = typer.Typer(no_args_is_help=True, help="See and fetch models.")
+models = typer.Typer(no_args_is_help=True, help="See, fetch and export models.")
 
 
 @models.command("list")

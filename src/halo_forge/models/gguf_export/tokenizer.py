@@ -29,13 +29,24 @@ _RULES: Mapping[tuple[str, ...], str] = {
 _SPECIAL = ("bos", "eos", "unk", "pad")
 
 
+class NeedsConverter(ModelError):
+    """halo-forge's writer does not know a part of the model, which llama.cpp's converter may know."""
+
+    def __init__(self, directory: Path, reason: str) -> None:
+        super().__init__(
+            f"{directory} cannot be written as GGUF here: {reason}; use halo-forge models export, which runs "
+            "llama.cpp's convert_hf_to_gguf.py"
+        )
+        self.reason = reason
+
+
 @dataclass(frozen=True, slots=True)
 class Vocabulary:
     """The parts of a tokenizer that are written to a GGUF file.
 
     Attributes:
         definition: as in ``tokenizer.json``.
-        special: the ids of its special tokens, by their names in `_SPECIAL`.
+        special: the ids of its special tokens, by their names in `_SPECIAL`, or ``eot``.
     """
 
     definition: dict[str, Any]
@@ -44,9 +55,11 @@ class Vocabulary:
     chat_template: str | None
 
     @classmethod
-    def of(cls, tokenizer: Any) -> Vocabulary:
-        """Take the vocabulary from a transformers tokenizer."""
+    def of(cls, tokenizer: Any, turn_end: int | None = None) -> Vocabulary:
+        """Take the vocabulary from a transformers tokenizer. `turn_end` is the token that ends the model's answers."""
         special = {name: token for name in _SPECIAL if (token := getattr(tokenizer, f"{name}_token_id")) is not None}
+        if turn_end not in (None, special.get("eos")):
+            special["eot"] = turn_end
         template = tokenizer.chat_template
         return cls(
             json.loads(tokenizer.backend_tokenizer.to_str()),
@@ -81,9 +94,8 @@ def add_tokenizer(writer: Any, directory: Path, tokenizer: Vocabulary | Path, ro
     read = tokenizer.definition
     name = _RULES.get(_rule(read))
     if read["model"]["type"] != "BPE" or name is None:
-        raise ModelError(
-            f"{directory}: its tokenizer is not byte-level BPE of a known kind ({', '.join(_RULES.values())}); use "
-            "llama.cpp's convert_hf_to_gguf.py"
+        raise NeedsConverter(
+            directory, f"its tokenizer is not byte-level BPE of a known kind ({', '.join(_RULES.values())})"
         )
     writer.add_tokenizer_model("gpt2")
     writer.add_tokenizer_pre(name)

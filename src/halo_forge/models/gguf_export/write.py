@@ -4,7 +4,7 @@ Names and values are those of llama.cpp's own converter (convert_hf_to_gguf.py).
 llama.cpp has to load it and tokenize a text as the directory's tokenizer does. Only one tensor at a time is in memory.
 
 Limits: the architectures in `ARCHITECTURES` with full attention, and the types in `FILE_TYPES`. A GGUF file names only
-one token that ends a text; llama.cpp recognises the other usual ones by name.
+the tokens that end a text and a turn; llama.cpp recognises the other usual ones by name.
 """
 
 from __future__ import annotations
@@ -22,10 +22,12 @@ from typing import Any
 import numpy as np
 
 from halo_forge.errors import ModelError, first_line
+from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, short_name
-from halo_forge.models.gguf_export.tokenizer import Vocabulary, add_tokenizer
+from halo_forge.models.gguf_export.tokenizer import NeedsConverter, Vocabulary, add_tokenizer
 from halo_forge.models.llamacpp import same_tokens
 from halo_forge.models.packages import require_packages
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
 
 Array = np.ndarray[Any, Any]
 
@@ -37,7 +39,6 @@ _OUTPUT = "lm_head.weight"
 _LARGEST_F16 = 65504.0
 _PACKAGES = ("torch", "transformers")
 _STORED_AS = {"F64": "<f8", "F32": "<f4", "F16": "<f2", "BF16": "<u2"}  # safetensors' types; numpy has no bfloat16
-_CONVERTER_ADVICE = "use llama.cpp's convert_hf_to_gguf.py"
 
 
 def export_gguf(directory: Path, gguf: Path, file_type: str = "f16", tokenizer_from: Path | None = None) -> None:
@@ -49,7 +50,9 @@ def export_gguf(directory: Path, gguf: Path, file_type: str = "f16", tokenizer_f
     """
     if file_type not in FILE_TYPES:
         types = ", ".join(FILE_TYPES)
-        raise ModelError(f"'{file_type}' is none of {types}; for other types {_CONVERTER_ADVICE} and llama-quantize")
+        raise ModelError(
+            f"'{file_type}' is none of {types}; for other types use halo-forge models export, which runs llama-quantize"
+        )
     require_packages(_PACKAGES, f"writing {gguf} needs")
     if (directory / ADAPTER_FILE).is_file():
         raise ModelError(f"{directory} is an adapter; give the directory of the merged weights")
@@ -80,27 +83,25 @@ def write_known_model(directory: Path, gguf: Path, file_type: str) -> None:
 
 
 def _write_checked(directory: Path, target: Path, file_type: str, tokenizer_from: Path | None) -> None:
-    from halo_forge.models.transformers.load import read_config, read_tokenizer
+    from halo_forge.models.transformers.load import read_config, read_ends, read_tokenizer
 
     config, tokenizer = read_config(Checkpoint(directory)), read_tokenizer(Checkpoint(directory))
     check_supported(directory, config)
+    prompts = PromptTokenizer(tokenizer, read_ends(Checkpoint(directory)), SamplingSettings(), str(directory))
     try:
-        _write(directory, target, file_type, config, tokenizer_from or Vocabulary.of(tokenizer))
+        _write(directory, target, file_type, config, tokenizer_from or Vocabulary.of(tokenizer, prompts.eos_token_id))
     except (ModelError, OSError):
         raise
     except Exception as error:  # two libraries may raise anything
         raise ModelError(f"{directory} cannot be written as a GGUF file: {first_line(error)}") from error
     if not same_tokens(target, tokenizer):
-        raise ModelError(f"{directory}: llama.cpp reads its tokenizer differently; {_CONVERTER_ADVICE}")
+        raise NeedsConverter(directory, "llama.cpp reads its tokenizer differently")
 
 
 def check_supported(directory: Path, config: Any) -> None:
     """Raise `ModelError` if the model has a feature that this writer would silently convert wrongly."""
     if config.model_type not in ARCHITECTURES:
-        raise ModelError(
-            f"{directory} is a {config.model_type} model; {', '.join(ARCHITECTURES)} can be written as GGUF here, for "
-            f"others {_CONVERTER_ADVICE}"
-        )
+        raise NeedsConverter(directory, f"it is a {config.model_type} model, and none of {', '.join(ARCHITECTURES)}")
     rope = config.rope_parameters.get("rope_type", "default")
     reason = None
     if config.hidden_act != "silu":
@@ -110,7 +111,7 @@ def check_supported(directory: Path, config: Any) -> None:
     elif rope not in ("default", _LLAMA3_ROPE):
         reason = f"its positions are scaled by {rope}"
     if reason is not None:
-        raise ModelError(f"{directory} cannot be written as GGUF here: {reason}; {_CONVERTER_ADVICE}")
+        raise NeedsConverter(directory, reason)
 
 
 def _write(directory: Path, target: Path, file_type: str, config: Any, tokenizer: Vocabulary | Path) -> None:

@@ -30,7 +30,7 @@ _DISCRETE, _INTEGRATED = "GGML_BACKEND_DEVICE_TYPE_GPU", "GGML_BACKEND_DEVICE_TY
 
 # Cases in which tokenizers are known to differ: digits, spaces before them, line ends, capitals after an apostrophe,
 # other scripts. In Unicode's composed form (NFC), because some tokenizers normalise to it and llama.cpp does not.
-_PROBE = (
+PROBE = (
     "def f(x):\n\treturn [x, 10, 2345]  # it's    'ä', 漢字, x86_64!\r\n\n\n"
     "    if x != None and x >= 0x1F: print(f\"{x}\")\nI'LL we'Ve  \u00a0 🙂 CamelCase snake_case 1,000.50 \n"
     "    42,  7\n\n        100000 # numbers behind spaces\n\t\t3  )  ²½٣  ...  \n"
@@ -148,5 +148,5 @@ def same_tokens(gguf: Path, tokenizer: Any) -> bool:
     Both read some tokenizers wrongly without an error. A model that gets different tokens from those it was trained on
     writes worse, and nothing reports it. So this check runs whenever a model is converted from one format to the other.
     """
-    found: list[int] = tokenizer(_PROBE, add_special_tokens=False)["input_ids"]
-    return found == tokenize(gguf, _PROBE)
+    found: list[int] = tokenizer(PROBE, add_special_tokens=False)["input_ids"]
+    return found == tokenize(gguf, PROBE)

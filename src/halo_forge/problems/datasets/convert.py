@@ -13,7 +13,7 @@ from typing import Any
 
 from halo_forge._util.files import Record, Source
 from halo_forge.languages import NAMES
-from halo_forge.problems import jsonl
+from halo_forge.problems import ground_truth, jsonl
 from halo_forge.problems.datasets import judging, parts
 from halo_forge.problems.datasets.encodings import Tests, read_tests, seems_tests
 from halo_forge.problems.datasets.shapes import USUAL, Shape, at, first
@@ -26,6 +26,7 @@ _FOR_SAMPLING = frozenset({"stop", "temperature", "top_p", "max_tokens", "system
 _FOR_READERS = frozenset({"id", "prompt", "category", "concept", "difficulty", "solution"})
 JUDGING_KEYS = jsonl.FORMAT.keys - _FOR_SAMPLING - _FOR_READERS  # other columns may use those names differently
 _SETTINGS = JUDGING_KEYS - {*jsonl.TEST_KEYS, "stdin", "time_limit", "memory_limit"}
+_OF_VERL = "reward_model.ground_truth"
 _TOP_LEVEL_TEST_KEYS = ("inputs", "assert_case", "functional", "pytest")  # the row itself holds the tests
 
 
@@ -72,6 +73,9 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
     if isinstance(difficulty := first(row, shape.difficulty), str | int) and str(difficulty).isprintable():
         keys["difficulty"] = keys["category"] = str(difficulty)
     keys |= {key: row[key] for key in ("category", "concept") if isinstance(row.get(key), str) and row[key].strip()}
+    if (exact := ground_truth.marked_keys(row.get("ground_truth") or at(row, _OF_VERL))) is not None:
+        own = keys | {"prompt": statement} | jsonl.with_defaults(exact, defaults or {})
+        return ground_truth.problem_of_keys(own, record, source)
     given = {key: value for key, value in _object(row.get("extra_info")).items() if key in JUDGING_KEYS}
     given |= {key: value for key in _SETTINGS if (value := at(row, key)) is not None} | parts.limits(row, shape)
     try:

@@ -1,0 +1,150 @@
+"""The options of ``data export`` and ``models export``."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Annotated, ClassVar, Literal
+
+from typer import Argument, Option
+
+from halo_forge.cli import completion, options
+from halo_forge.cli.options import JudgingOptions, ProblemOptions, SamplingOptions
+
+DATA_HELP = """\
+Write verified answers, or problems, as a file for a trainer.
+
+\b
+From results:        sft (accepted answers), pairs (DPO), kto
+From a problem set:  grpo (TRL), verl
+
+\b
+Examples:
+  halo-forge data export results/big-composed.json -o sft.jsonl
+  halo-forge data export results/ -p mine.jsonl --format pairs -o dpo.parquet
+  halo-forge data export composed:1000 --format grpo -o grpo.jsonl
+
+Exit status: 0 the file is written, 1 no row is left, 2 a mistake in the command or its files, 130 stopped.
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class DataExportOptions(ProblemOptions):
+    """The options of ``data export``."""
+
+    COMMON = (
+        "format",
+        "output",
+        "per_problem",
+        "seed",
+        "allow_test_problems",
+        "allow_in_process",
+        "overwrite",
+        "as_json",
+    )
+    LEFT_OUT: ClassVar = {"shard": "trainers divide a file among their processes themselves"}
+
+    sources: Annotated[
+        list[str],
+        Argument(metavar="SOURCE", parser=options.typed_path, help="Results or folders of them, or one problem set."),
+    ]
+    output: Annotated[str, options.path_option("--output", "-o", metavar="FILE", help="A .jsonl or .parquet file.")]
+    format: Annotated[Literal["sft", "pairs", "kto", "grpo", "verl"], Option(help="The kind of rows.")] = "sft"
+    prompts: Annotated[
+        str | None,
+        options.path_option(
+            "--prompts",
+            "-p",
+            metavar="SET",
+            help="The problems that the results were measured on.",
+            show_default="found by the set's name",
+            autocompletion=completion.problem_sets,
+        ),
+    ] = None
+    per_problem: Annotated[
+        int | None, Option(metavar="N", help="The most accepted, and failed, answers to one problem.", show_default="4")
+    ] = None
+    seed: Annotated[int | None, Option(metavar="N", help="Decides which answers are kept.", show_default="0")] = None
+    allow_test_problems: Annotated[
+        bool, Option("--allow-test-problems", help="Allow the problems of a benchmark, which then measures nothing.")
+    ] = False
+    allow_in_process: Annotated[
+        bool, Option("--allow-in-process", help="Allow problems whose tests run in the answer's process.")
+    ] = False
+    overwrite: Annotated[bool, Option("--overwrite", help="Replace the file if it exists.")] = False
+    as_json: options.AsJson = False
+
+
+MODEL_HELP = """\
+Write a model as a GGUF file with a Modelfile, and check it.
+
+The file's tokenizer, chat template and end tokens are always compared with the model's. With --check, both then answer
+problems until it is clear whether the file is worse.
+
+\b
+Examples:
+  halo-forge models export models/sft --quantization Q4_K_M
+  halo-forge models export models/sft --check test.jsonl --margin 5
+  halo-forge models export models/sft --gguf made-elsewhere.gguf
+
+Run the same command again to resume.
+
+Exit status: 0 done, and with --check no worse; 1 the file is prompted differently, or is worse; 4 the check is not
+settled. 2 a mistake in the command or its files, 3 samples are missing, 130 stopped.
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):
+    """The options of ``models export``. Those of the groups are for the check, and apply to the model and the file."""
+
+    COMMON = (
+        *("quantization", "output", "check", "margin", "max_samples", "html"),
+        *("gguf", "imatrix", "llama_cpp", "fresh", "as_json"),
+    )
+    LEFT_OUT: ClassVar = {
+        "prompts": "the problem set is the value of --check",
+        "shard": "each interim analysis needs all samples so far",
+        "samples": "the plan of the interim analyses sets it, up to --max-samples",
+        "sampling": "the model and the file must be sampled alike, whatever their files say",
+        "prompt_style": "the check is about the prompts that the file gets by default",
+        "protocol": "the check is about the prompts that the file gets by default",
+    }
+
+    model: Annotated[
+        str, Argument(metavar="MODEL", parser=options.typed_path, help="A model's directory, an adapter, or a hub id.")
+    ]
+    quantization: Annotated[
+        str | None,
+        Option("--quantization", "-q", metavar="TYPE", help="Any type of llama-quantize.", show_default="Q4_K_M"),
+    ] = None
+    output: Annotated[
+        str | None,
+        options.path_option("--output", "-o", metavar="DIR", help="The folder.", show_default="models/NAME-TYPE"),
+    ] = None
+    check: Annotated[
+        str | None,
+        options.path_option(
+            metavar="SET",
+            help="Prove on these problems that the file is no worse.",
+            autocompletion=completion.problem_sets,
+        ),
+    ] = None
+    margin: Annotated[
+        float | None, Option(metavar="POINTS", help="The percentage points of pass@1 that the file may lose.")
+    ] = None
+    max_samples: Annotated[
+        int | None, Option(metavar="N", help="The most samples for each problem.", show_default="20")
+    ] = None
+    html: options.Html = None
+    gguf: Annotated[
+        str | None, options.path_option(metavar="FILE", help="Convert nothing, and check this file of the model.")
+    ] = None
+    imatrix: Annotated[
+        str | None, options.path_option(metavar="FILE", help="An importance matrix from llama-imatrix.")
+    ] = None
+    llama_cpp: Annotated[
+        str | None,
+        options.path_option(metavar="DIR", help="A clone or a release of llama.cpp.", show_default="on the PATH"),
+    ] = None
+    fresh: Annotated[bool, Option("--fresh", help="Start over. The folder is renamed, not deleted.")] = False
+    as_json: options.AsJson = False

@@ -1,0 +1,119 @@
+"""The columns of each format of ``data export``, as TRL and verl document them (docs/reference/export.md).
+
+Every row is a conversation, so that the trainer applies the chat template of the model that it trains. Thinking is in
+a message's ``reasoning_content``, which only the templates of thinking models read.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from halo_forge.exporting.samples import Answer
+from halo_forge.models.base import SamplingSettings
+from halo_forge.problems.projects.prompt import code_block
+from halo_forge.raft.examples import split_thinking
+from halo_forge.solvers.prompts import chat_messages
+from halo_forge.types import JSONObject, Problem, SampleForm
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """One row of the file.
+
+    Attributes:
+        kinds: the kind of each sample or problem in it, for the summary.
+    """
+
+    columns: JSONObject
+    problem_hash: str
+    kinds: tuple[str, ...]
+
+    def line(self) -> bytes | None:
+        """The row as a line of JSON; ``None`` if it has a lone surrogate, which no trainer's loader can read."""
+        try:
+            return json.dumps(self.columns, ensure_ascii=False).encode() + b"\n"
+        except UnicodeEncodeError:
+            return None
+
+
+ToRows = Callable[[Sequence[Answer], Counter[str]], Iterator[Row]]
+"""Makes the rows of one problem's selected answers, and counts the answers that it leaves out."""
+
+
+def of_samples(form: str, *, has_repairs: bool) -> ToRows:
+    """The function for a format of samples. `has_repairs` says whether any row may have a failed try."""
+    formats: dict[str, ToRows] = {"sft": partial(_sft, has_repairs=has_repairs), "pairs": _pairs, "kto": _kto}
+    return formats[form]
+
+
+def _sft(answers: Sequence[Answer], _dropped: Counter[str], *, has_repairs: bool) -> Iterator[Row]:
+    for answer in answers:
+        prompt, completion = _prompt(answer), _completion(answer)
+        columns: JSONObject = {"messages": [*prompt, *completion]}
+        if has_repairs:
+            # A failed try must not be learned. Other trainers read `weight`; TRL reads the two further columns.
+            context = [one | {"weight": 0} if one["role"] == "assistant" else one for one in prompt]
+            columns = {"messages": [*context, *completion], "prompt": prompt, "completion": completion}
+        yield _row(columns, answer)
+
+
+def _pairs(answers: Sequence[Answer], dropped: Counter[str]) -> Iterator[Row]:
+    accepted, failed = ([answer for answer in answers if answer.passed is wanted] for wanted in (True, False))
+    dropped["no partner with the opposite verdict"] += abs(len(accepted) - len(failed))
+    for chosen, rejected in zip(accepted, failed, strict=False):
+        columns = {"prompt": _prompt(chosen), "chosen": _completion(chosen), "rejected": _completion(rejected)}
+        yield _row(columns, chosen, rejected)
+
+
+def _kto(answers: Sequence[Answer], _dropped: Counter[str]) -> Iterator[Row]:
+    for answer in answers:
+        yield _row({"prompt": _prompt(answer), "completion": _completion(answer), "label": answer.passed}, answer)
+
+
+def _row(columns: JSONObject, *answers: Answer) -> Row:
+    problem = answers[0].problem
+    return Row(columns | {"problem_id": problem.id}, problem.hash, tuple(map(_kind, answers)))
+
+
+def _kind(answer: Answer) -> str:
+    if not answer.passed:
+        return "failed"
+    return "accepted after feedback" if answer.problem.history else "accepted"
+
+
+def _prompt(answer: Answer) -> list[JSONObject]:
+    return chat_messages(answer.problem, SamplingSettings(system_prompt=answer.system_prompt))
+
+
+def _completion(answer: Answer) -> list[JSONObject]:
+    """The model's messages. A program without prose gets a code block, as a chat model would write it."""
+    sample, problem = answer.sample, answer.problem
+    thought, text = split_thinking(sample)
+    if sample.form is SampleForm.COMPLETION:
+        text = code_block(problem.prompt + text, problem.language.value)
+    elif sample.form is SampleForm.PROGRAM:
+        text = code_block(text, problem.language.value)
+    return [{"role": "assistant", "content": text, **({"reasoning_content": thought} if thought else {})}]
+
+
+def grpo(problem: Problem, ground_truth: str) -> Row:
+    """A problem for TRL's GRPOTrainer with `halo_forge.rewards.code_reward`."""
+    prompt = chat_messages(problem, SamplingSettings())
+    return Row({"prompt": prompt, "ground_truth": ground_truth, "problem_id": problem.id}, problem.hash, ("problems",))
+
+
+def verl(problem: Problem, ground_truth: str, set_name: str) -> Row:
+    """A problem for verl with `halo_forge.rewards.compute_score`."""
+    columns = {
+        "data_source": set_name,
+        "prompt": chat_messages(problem, SamplingSettings()),
+        "ability": "code",
+        "reward_model": {"style": "rule", "ground_truth": ground_truth},
+        # verl groups a problem's answers by `index` where it has no id of its own. The number fits an int64.
+        "extra_info": {"id": problem.id, "index": int(problem.hash[:15], 16)},
+    }
+    return Row(columns, problem.hash, ("problems",))

@@ -1,0 +1,157 @@
+"""Selects the samples of results for an export, by RAFT's rules (`halo_forge.raft.select`).
+
+A run stores its samples in the order in which they were judged. They are sorted by problem in a temporary SQLite file,
+so memory holds only the kept samples of one problem, and a digest of each of its programs.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import pickle
+import sqlite3
+import threading
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Self
+
+from halo_forge.errors import Cancelled, ResultFileError, StoreError, quote_path
+from halo_forge.exporting.sources import Source
+from halo_forge.raft.examples import split_thinking
+from halo_forge.raft.select import Sieve, TrainingCandidate, normalised_program, random_key
+from halo_forge.results.raft_run import Dropped
+from halo_forge.store import RunFiles, Scope, read_samples_file
+from halo_forge.store.tries import read_tries
+from halo_forge.types import FinishReason, Problem, Sample, Turn
+
+_SCHEMA = """
+PRAGMA journal_mode = OFF;
+PRAGMA synchronous = OFF;
+CREATE TABLE samples (problem TEXT, result INTEGER, sample TEXT, try INTEGER, rank BLOB, data BLOB);
+CREATE INDEX in_order ON samples (problem, try, rank);
+CREATE INDEX by_sample ON samples (problem, result, sample, try);
+"""
+_IN_ORDER = "SELECT result, sample, try, data FROM samples WHERE problem = ? ORDER BY try, rank"
+_EARLIER = "SELECT data FROM samples WHERE problem = ? AND result = ? AND sample = ? AND try < ? ORDER BY try"
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """A selected sample.
+
+    Attributes:
+        problem: as the model saw it, with the sample's earlier tries.
+        system_prompt: that of the run.
+    """
+
+    problem: Problem
+    sample: Sample
+    passed: bool
+    system_prompt: str | None
+
+
+class SampleIndex:
+    """The samples of some results, on disk and sorted by problem.
+
+    Attributes:
+        unknown_ends: the number of samples without a finish reason, as in a file that was only scored.
+    """
+
+    def __init__(self, path: Path, seed: int) -> None:
+        self.unknown_ends = 0
+        self._path, self._seed = path, seed
+        self._system_prompts: list[str | None] = []  # by result
+        self._database = sqlite3.connect(path)
+
+    def __enter__(self) -> Self:
+        self._database.executescript(_SCHEMA)
+        return self
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        self._database.close()
+        if isinstance(error, sqlite3.OperationalError):
+            raise StoreError(f"cannot write {self._path}: {error}; make room, or choose another --output") from error
+
+    def add(self, source: Source, cancel: threading.Event) -> None:
+        """Add all tries of the samples that a result counts.
+
+        Raises:
+            ResultFileError: the samples beside the result are not the ones that it counts.
+        """
+        self._system_prompts.append(source.result.setting("sampling", "system_prompt"))
+        rows = self._rows(source, len(self._system_prompts) - 1, cancel)
+        self._database.executemany("INSERT INTO samples VALUES (?, ?, ?, ?, ?, ?)", rows)
+
+    def _rows(self, source: Source, number: int, cancel: threading.Event) -> Iterator[tuple[object, ...]]:
+        result, files = source.result, RunFiles.of(source.path)
+        hashes = {problem.id: problem.hash for problem in source.problem_set.problems}
+        scope = Scope(hashes, result.setting("samples"))
+        first = (judged for judged in read_samples_file(files.samples) if scope.has(judged.sample.key))
+        scores = Counter[tuple[str, float | None]]()
+        for attempt, judged in read_tries(files, result.feedback, result.most_tries, first):
+            if cancel.is_set():
+                raise Cancelled("stopped")
+            sample, verdict = replace(judged.sample, token_ids=None), judged.verdict
+            scores[sample.problem_id, verdict.score] += attempt == 1
+            self.unknown_ends += sample.finish_reason is FinishReason.UNKNOWN
+            candidate = TrainingCandidate(sample, verdict, cycle=number + 1, of_base=False)
+            rank = random_key(candidate, self._seed)
+            yield hashes[sample.problem_id], number, str(sample.index), attempt, rank, pickle.dumps(candidate)
+        counts = result.problems or {}
+        if any(
+            (scores[name, 1], scores[name, 0]) != (counts[name].c, counts[name].n - counts[name].c) for name in hashes
+        ):
+            raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
+
+    def count(self, problem: Problem) -> int:
+        """The number of a problem's samples, later tries included."""
+        return int(
+            self._database.execute("SELECT count(*) FROM samples WHERE problem = ?", [problem.hash]).fetchone()[0]
+        )
+
+    def select(self, problem: Problem, form: str, cap: int, dropped: Counter[str]) -> list[Answer]:
+        """At most `cap` accepted answers to a problem, and as many failed ones if the format `form` has them.
+
+        First tries have priority. Each other sample is counted in `dropped`.
+        """
+        sieve = Sieve(cap)
+        kept = []
+        for result, index, attempt, data in self._database.execute(_IN_ORDER, [problem.hash]):
+            candidate: TrainingCandidate = pickle.loads(data)
+            sample, passed = candidate.sample, candidate.verdict.passed
+            reason = _unusable(candidate, attempt, form)
+            if reason is None:
+                asked = problem.in_try(self._history(problem, result, index, attempt, sample))
+                reason = sieve.drops(problem.id, _digest(normalised_program(asked, sample)), group=passed)
+            if reason is None:
+                kept.append(Answer(asked, sample, passed, self._system_prompts[result]))
+            else:
+                dropped[str(reason)] += 1
+        return kept
+
+    def _history(self, problem: Problem, result: int, index: str, attempt: int, last: Sample) -> tuple[Turn, ...]:
+        if attempt == 1:
+            return ()
+        found = self._database.execute(_EARLIER, [problem.hash, result, index, attempt])
+        earlier: list[Sample] = [pickle.loads(data).sample for (data,) in found]
+        pairs = zip(earlier, [*earlier[1:], last], strict=True)
+        return tuple(Turn(before.text, after.feedback or "", before.finish_reason) for before, after in pairs)
+
+
+def _unusable(candidate: TrainingCandidate, attempt: int, form: str) -> str | None:
+    """Why a format cannot use a sample, whatever the other samples are; ``None`` if it can."""
+    sample, verdict = candidate.sample, candidate.verdict
+    if verdict.score is None:
+        return Dropped.NOT_JUDGED
+    if form == "sft" and not verdict.passed:
+        return "failed"
+    if sample.finish_reason not in (FinishReason.STOP, FinishReason.UNKNOWN):
+        return Dropped.CUT_OFF
+    if form == "pairs" and attempt > 1:
+        return "a later try, whose prompt no other answer has"
+    return None if split_thinking(sample)[1].strip() else "empty"
+
+
+def _digest(program: str | None) -> bytes:
+    return hashlib.sha256(repr(program).encode()).digest()[:16]

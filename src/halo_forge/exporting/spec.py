@@ -1,0 +1,106 @@
+"""The validated settings of ``data export`` and ``models export``, and what a data export returns.
+
+As in `halo_forge.runs.spec`, a field has the name of its option, and nothing is opened here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Annotated, Literal, Self
+
+from pydantic import model_validator
+
+from halo_forge.errors import UserError
+from halo_forge.runs.fields import PathName, Settings, at_least, option
+
+PARQUET, JSONL = ".parquet", ".jsonl"
+_OF_SETS = ("limit", "since", "until", "shuffle")
+_OF_RESULTS = ("prompts", "per_problem")
+
+
+class ExportSettings(Settings):
+    """The settings of ``data export``."""
+
+    output: PathName
+    format: Literal["sft", "pairs", "kto", "grpo", "verl"] = "sft"
+    prompts: PathName | None = None
+    per_problem: Annotated[int, at_least(1)] = 4
+    seed: int = 0
+    limit: int | None = None
+    only: PathName | None = None
+    since: str | None = None
+    until: str | None = None
+    shuffle: Annotated[int | None, at_least(0)] = None
+    allow_in_process: bool = False
+    allow_test_problems: bool = False
+    overwrite: bool = False
+
+    @property
+    def is_of_a_set(self) -> bool:
+        """Whether the format has a row for each problem of a set, and not rows of samples."""
+        return self.format in ("grpo", "verl")
+
+    @model_validator(mode="after")
+    def _fits_the_format(self) -> Self:
+        if not str(self.output).endswith((JSONL, PARQUET)):
+            raise UserError(f"--output {self.output}: give a file with the extension {JSONL} or {PARQUET}")
+        exported = "a problem set" if self.is_of_a_set else "results"
+        for name in sorted(self.given().keys() & (_OF_RESULTS if self.is_of_a_set else _OF_SETS)):
+            raise UserError(
+                f"--format {self.format} exports {exported}, so {option(name)} does not apply; leave it out"
+            )
+        return self
+
+
+class ExportSpec(ExportSettings):
+    """An export of the samples of results, or of one problem set."""
+
+    sources: Sequence[PathName]
+
+    @model_validator(mode="after")
+    def _has_sources(self) -> Self:
+        if self.is_of_a_set and len(self.sources) != 1:
+            raise UserError(f"--format {self.format} exports one problem set, and {len(self.sources)} are given")
+        if not self.sources:
+            raise UserError("there is nothing to export; give a result")
+        return self
+
+
+@dataclass(frozen=True, slots=True)
+class DataExport:
+    """What ``data export`` wrote.
+
+    Attributes:
+        path: the file; ``None`` if no row was left, so that nothing was written.
+        rows, problems: the number of rows, and of the problems that they are from.
+        kept: the number of samples in the rows, by kind; for a problem set, of problems.
+        dropped: the number of all other samples or problems, by reason.
+    """
+
+    path: Path | None
+    format: str
+    rows: int
+    problems: int
+    kept: Mapping[str, int]
+    dropped: Mapping[str, int]
+
+
+class ModelExportSpec(Settings):
+    """The settings of ``models export``, without those of its check."""
+
+    model: PathName
+    quantization: str | None = None
+    imatrix: PathName | None = None
+    llama_cpp: PathName | None = None
+    gguf: PathName | None = None
+    output: PathName | None = None
+    fresh: bool = False
+
+    @model_validator(mode="after")
+    def _converts_or_checks(self) -> Self:
+        if self.gguf is not None:
+            for name in sorted(self.given().keys() & {"quantization", "imatrix", "llama_cpp"}):
+                raise UserError(f"--gguf names a file that exists, so {option(name)} does not apply; leave one out")
+        return self

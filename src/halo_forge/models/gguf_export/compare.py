@@ -1,0 +1,122 @@
+"""Compares how a GGUF file and the model that it was made from are prompted, and where their answers end.
+
+A file with another chat template, tokenizer or end token loads without an error and writes worse, or never stops. So
+llama.cpp itself is asked, as an engine would ask it. Equal templates are not enough: its Jinja and its tokenizer are
+other programs than those of transformers. Limits: conversations with tools are not compared.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import dataclass
+from itertools import takewhile
+from operator import eq
+from pathlib import Path
+
+from halo_forge.errors import ModelError
+from halo_forge.models.gguf import read_header
+from halo_forge.models.llamacpp.build import RunningModel
+from halo_forge.models.llamacpp.library import PROBE, LoadedModel
+from halo_forge.models.messages import Message, Prompt
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.types import PromptStyle
+
+_CONTEXT = 256  # tokens; hardly anything is generated
+_SHOWN = 40  # characters of each side of a difference
+_CERTAIN = 1000.0  # a logit bias that leaves no other choice
+
+_SYSTEM, _QUESTION = Message("system", "Answer briefly."), Message("user", "Write `add(a, b)` in Python.")
+_LATER = (Message("assistant", "```python\ndef add(a, b):\n    return a - b\n```"), Message("user", "It fails."))
+CONVERSATIONS = {
+    "a question": (_QUESTION,),
+    "a question with a system message": (_SYSTEM, _QUESTION),
+    "a second turn": (_QUESTION, *_LATER),
+    "a third turn with a system message": (_SYSTEM, _QUESTION, *_LATER, *_LATER),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class PromptComparison:
+    """How a GGUF file differs from its model.
+
+    Attributes:
+        differences: a sentence for each difference that makes the file write other answers.
+        remarks: a sentence for each difference that rarely matters.
+        added_text: the text of the token that llama.cpp puts before every prompt; empty if it adds none.
+    """
+
+    differences: tuple[str, ...]
+    remarks: tuple[str, ...]
+    added_text: str
+
+
+def accepted_conversations(model: PromptTokenizer) -> Iterator[tuple[str, Prompt]]:
+    """Those of `CONVERSATIONS` that the model's template accepts. Some templates refuse a system message."""
+    for name, messages in CONVERSATIONS.items():
+        prompt = Prompt(name, messages)
+        try:
+            model.render(prompt)
+        except ModelError:
+            continue
+        yield name, prompt
+
+
+def compare_prompts(gguf: Path, model: PromptTokenizer) -> PromptComparison:
+    """Compare a file's tokenizer, chat template and end tokens with those of `model`."""
+    has_template = read_header(gguf).has_chat_template
+    with closing(LoadedModel(gguf, _CONTEXT, 1)) as file:
+        differences = []
+        if [token for token, _ in file.tokenize(PROBE)] != model.encode_answer(PROBE):
+            differences.append("tokenizer: the file splits a text into other tokens than the model")
+        if (found := _prompt_difference(file, model, has_template)) is not None:
+            differences.append(f"chat template: {found}")
+        remarks: list[str] = []
+        for token in sorted(model.eos_token_ids):
+            if not _ends_at(file, token):
+                what = f"end token: the model stops at {model.token_text(token)!r}, and the file does not"
+                (differences if token == model.eos_token_id else remarks).append(what)
+        added = _tokens(file, "x")[: -len(file.tokenize("x"))]
+    return PromptComparison(tuple(differences), tuple(remarks), "".join(map(model.token_text, added)))
+
+
+def _prompt_difference(file: RunningModel, model: PromptTokenizer, has_template: bool) -> str | None:
+    if model.style is not PromptStyle.CHAT:
+        if has_template:
+            return "the file has one, and the model has none"
+        return _difference(model, model.encode_text("def f():"), _tokens(file, "def f():"), file, "a text")
+    if not has_template:
+        return "the model has one, and the file has none"
+    for name, prompt in accepted_conversations(model):
+        try:
+            text = file.render(prompt.message_dicts(), model.settings.template_arguments, name)
+        except ModelError as error:
+            return f"in the file, {error}"
+        if (found := _difference(model, model.encode(prompt), _tokens(file, text), file, name)) is not None:
+            return found
+    return None
+
+
+def _difference(
+    model: PromptTokenizer, trained: list[int], given: list[int], file: RunningModel, about: str
+) -> str | None:
+    """Where the tokens of two prompts start to differ; ``None`` if they are equal."""
+    if trained == given:
+        return None
+    same = sum(takewhile(bool, map(eq, trained, given)))
+    ours = "".join(map(model.token_text, trained[same:]))
+    theirs = file.post("/detokenize", {"tokens": given[same:]}).json()["content"]
+    return f"for {about}, after {same} equal tokens the model gets {ours[:_SHOWN]!r} and the file {theirs[:_SHOWN]!r}"
+
+
+def _tokens(file: RunningModel, prompt: str) -> list[int]:
+    """The tokens that the model gets for a prompt, including any that llama.cpp adds."""
+    answer = file.post("/tokenize", {"content": prompt, "parse_special": True, "add_special": True})
+    return list(answer.raise_for_status().json()["tokens"])
+
+
+def _ends_at(file: RunningModel, token: int) -> bool:
+    """Whether llama.cpp ends an answer at this token. The model is forced to write it."""
+    request = {"prompt": "x", "n_predict": 2, "temperature": 0, "logit_bias": [[token, _CERTAIN]]}
+    answer = file.post("/completion", request).json()
+    return (answer.get("stop_type"), answer.get("tokens_predicted")) == ("eos", 1)

@@ -1,0 +1,95 @@
+"""Writes the Modelfile with which Ollama prompts a GGUF file as the model was trained.
+
+Without a ``TEMPLATE``, Ollama 0.24 ignores the file's Jinja template and takes the most similar of its own Go
+templates, which lacks for example the default system message. So the Go template is derived here: the Jinja template
+renders a few conversations, which shows the text that stands between the messages of any two roles.
+
+Limits: the Go template has no tools, and does not trim the white space around a message as some Jinja templates do. A
+date that the Jinja template inserts stays that of the export.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+
+from halo_forge.errors import ModelError
+from halo_forge.models.gguf_export.compare import accepted_conversations
+from halo_forge.models.messages import Message, Prompt, Role
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.types import PromptStyle
+
+Separators = dict[tuple[str, str], str]
+"""(the role before, the role after) -> the text between the two messages. `_EDGE` is the start or the end."""
+
+_EDGE = ""
+_PROBES: tuple[tuple[Role, ...], ...] = (("user", "assistant", "user"), ("system", "user"))
+
+
+def go_template(model: PromptTokenizer, added_text: str) -> str | None:
+    """The Go template that renders the model's prompts; ``None`` if no fixed texts between the messages do that.
+
+    Args:
+        added_text: the start of a prompt that Ollama adds itself, as a token.
+    """
+    if model.style is not PromptStyle.CHAT:
+        return "{{ .Prompt }}"
+    separators = _separators(model)
+    if any(_joined(separators, one.messages) != model.render(one) for _, one in accepted_conversations(model)):
+        return None
+    between, end = [], ""
+    for (before, after), text in separators.items():
+        literal = _go_string(text.removeprefix(added_text) if before == _EDGE else text)
+        if after == _EDGE:
+            end = f'{{{{- if eq $last "{before}" }}}}{{{{ {literal} }}}}{{{{ end }}}}'
+        else:
+            between.append(
+                f'{{{{- if and (eq $last "{before}") (eq .Role "{after}") }}}}{{{{ {literal} }}}}{{{{ end }}}}'
+            )
+    start, content = '{{- $last := "" }}{{ range .Messages }}', "{{- .Content }}{{ $last = .Role }}{{ end }}"
+    return "\n".join([start, *between, content, end]) if end else None
+
+
+def _separators(model: PromptTokenizer) -> Separators:
+    found: Separators = {}
+    for roles in _PROBES:
+        messages = tuple(Message(role, f"MESSAGE{number}TEXT") for number, role in enumerate(roles))
+        try:
+            rest = model.render(Prompt("a conversation", messages))
+        except ModelError:  # some templates refuse a system message
+            continue
+        for before, message in zip((_EDGE, *roles), messages, strict=False):
+            found[before, message.role], _, rest = rest.partition(message.content)
+        found[roles[-1], _EDGE] = rest
+    return found
+
+
+def _joined(separators: Separators, messages: Sequence[Message]) -> str:
+    """The prompt that the Go template renders."""
+    text, last = "", _EDGE
+    for message in messages:
+        text += separators.get((last, message.role), "") + message.content
+        last = message.role
+    return text + separators.get((last, _EDGE), "")
+
+
+def _go_string(text: str) -> str:
+    return json.dumps(text, ensure_ascii=False)  # Go reads all of JSON's escapes that this writes
+
+
+def modelfile(gguf: str, model: PromptTokenizer, template: str | None) -> str:
+    """The Modelfile for the file at the path `gguf`, with the sampling settings of `model`."""
+    settings = model.settings
+    # Ollama's own defaults are top-k 40 and a repetition penalty of 1.1, which punishes code for repeating its names.
+    parameters = {
+        "temperature": settings.temperature,
+        "top_p": settings.top_p,
+        "top_k": settings.top_k or 0,
+        "min_p": settings.min_p or 0,
+        "presence_penalty": settings.presence_penalty or 0,
+        "repeat_penalty": settings.repetition_penalty or 1,
+    }
+    lines = [f'FROM "{gguf}"', *([] if template is None else [f'TEMPLATE """{template}"""'])]
+    lines += [f'PARAMETER stop "{model.token_text(token)}"' for token in sorted(model.eos_token_ids)]
+    lines += [f"PARAMETER {name} {value}" for name, value in parameters.items()]
+    return "\n".join(lines) + "\n"

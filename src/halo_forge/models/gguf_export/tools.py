@@ -1,0 +1,103 @@
+"""Finds and runs llama.cpp's own quantiser and converter. The build inside halo-forge (xllamacpp) has neither."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from halo_forge._util.child import Child
+from halo_forge.errors import Cancelled, ModelError, did_you_mean, last_line, pip_install
+
+QUANTIZER, CONVERTER = "llama-quantize", "convert_hf_to_gguf.py"
+_POLL_S = 0.2
+_TYPE = re.compile(r"^\s*\d+\s+or\s+(\w+)\s*:", re.MULTILINE)
+_MISSING_MODULE = re.compile(r"No module named '(\w+)")
+_CAUSE = re.compile(rb"^.*(?:failed to quantize:|ERROR|Error:).*", re.MULTILINE)
+
+
+@dataclass(frozen=True, slots=True)
+class LlamaCppTools:
+    """llama.cpp's programs, in a `folder` that the user named (a clone or a release), or else on the ``PATH``."""
+
+    folder: Path | None
+    cancel: threading.Event
+
+    def check_type(self, quantization: str) -> None:
+        """Raise `ModelError` unless the quantiser is there and knows this type."""
+        known = _TYPE.findall(self._run([self._quantizer(), "--help"])[1].decode(errors="replace"))
+        if known and quantization not in known:
+            raise ModelError(
+                f"--quantization {quantization} is unknown to {QUANTIZER}{did_you_mean(quantization, known)}; there "
+                f"are {', '.join(known)}"
+            )
+
+    def quantize(self, source: Path, target: Path, quantization: str, imatrix: Path | None) -> None:
+        """Quantise a GGUF file. `imatrix` is an importance matrix, which the smallest types need."""
+        options = [] if imatrix is None else ["--imatrix", os.path.abspath(imatrix)]
+        threads = os.environ.get("OMP_NUM_THREADS", str(len(os.sched_getaffinity(0))))
+        files = [os.path.abspath(source), os.path.abspath(target)]
+        status, log = self._run([self._quantizer(), *options, *files, quantization, threads])
+        if status:
+            if imatrix is None and re.search(rb"importance matrix|imatrix", log):
+                raise ModelError(
+                    f"{quantization} needs an importance matrix; make one with llama-imatrix, and give --imatrix"
+                )
+            raise ModelError(f"{QUANTIZER} failed: {_cause(log, status)}")
+
+    def convert(self, directory: Path, target: Path, file_type: str, why: str) -> None:
+        """Convert a directory of weights with llama.cpp's converter. `why` says why halo-forge's writer cannot."""
+        converter = self._find(CONVERTER, os.R_OK)
+        if converter is None:
+            raise ModelError(
+                f"{why}, so it needs llama.cpp's {CONVERTER}; run: git clone --depth 1 "
+                "https://github.com/ggml-org/llama.cpp, and add --llama-cpp llama.cpp"
+            )
+        files = [os.path.abspath(directory), "--outfile", os.path.abspath(target)]
+        status, log = self._run([sys.executable, converter, *files, "--outtype", file_type])
+        if status:
+            cause = _cause(log, status)
+            missing = _MISSING_MODULE.search(cause)
+            advice = "a newer llama.cpp may know the model" if missing is None else f"run: {pip_install(missing[1])}"
+            raise ModelError(f"{CONVERTER} failed: {cause}; {advice}")
+
+    def _quantizer(self) -> str:
+        found = self._find(QUANTIZER, os.X_OK)
+        if found is None:
+            raise ModelError(
+                f"this type needs llama.cpp's {QUANTIZER}, which is not on the PATH; install it (brew install "
+                "llama.cpp, conda install -c conda-forge llama.cpp, or a release of github.com/ggml-org/llama.cpp with "
+                "--llama-cpp DIR), or give --quantization Q8_0"
+            )
+        return found
+
+    def _find(self, name: str, mode: int) -> str | None:
+        places = [] if self.folder is None else [self.folder, self.folder / "bin", self.folder / "build" / "bin"]
+        found = shutil.which(name, mode, os.pathsep.join([*map(str, places), *os.get_exec_path()]))
+        return None if found is None else os.path.abspath(found)
+
+    def _run(self, command: Sequence[str]) -> tuple[int, bytes]:
+        """A program's exit status and all its output."""
+        with tempfile.TemporaryFile() as log:
+            try:
+                child = Child(command, stdout=log, stderr=subprocess.STDOUT)
+            except OSError as error:
+                raise ModelError(f"{command[0]} does not start: {error.strerror}; install llama.cpp again") from error
+            with child:
+                while (status := child.process.poll()) is None:
+                    if self.cancel.wait(_POLL_S):
+                        raise Cancelled("stopped")
+            log.seek(0)
+            return status, log.read()
+
+
+def _cause(log: bytes, status: int) -> str:
+    """The last line of a log that reports an error."""
+    return last_line(b"\n".join(_CAUSE.findall(log)) or log) or f"exit status {status}"

@@ -1,0 +1,145 @@
+"""A problem's tests as one JSON text, the ``ground_truth`` of a row that ``data export`` writes for RL trainers.
+
+The object has the keys of halo-forge's own format, and ``"format": "halo-forge"``. That mark tells the reader to take
+the keys exactly, without the guesses that it makes about the tests of published data sets.
+"""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from dataclasses import asdict, replace
+from pathlib import PurePosixPath
+from typing import Any
+
+from halo_forge._util.files import Record, Source
+from halo_forge.errors import ProblemFileError
+from halo_forge.languages import NAMES
+from halo_forge.problems import jsonl
+from halo_forge.problems.datasets.unpack import Unreadable, unpacked
+from halo_forge.project import Project
+from halo_forge.types import Checker, JSONObject, Language, Limits, Match, Problem, TestStyle
+
+_MARK = {"format": "halo-forge"}
+_FLAGS = ("any_language", "limit_per_test")  # fields of a problem that only the readers of data sets set otherwise
+_SAME_FIELDS = ("language", "cases", "comparison", "tests", "framework", "entry_point", "custom", "preamble", *_FLAGS)
+
+
+class NotExpressible(ValueError):
+    """A row cannot hold a problem's tests. The message says why."""
+
+
+def marked_keys(value: Any) -> JSONObject | None:
+    """The keys in a ground truth of `ground_truth_of`; ``None`` for any other value."""
+    with suppress(Unreadable):
+        keys = unpacked(value)
+        if isinstance(keys, dict) and keys.get("format") == _MARK["format"]:
+            return keys
+    return None
+
+
+def problem_of_keys(keys: JSONObject, record: Record, source: Source) -> Problem:
+    """The problem that `marked_keys` describe, together with an id and a prompt."""
+    problem = jsonl.to_problem(Record(record.number, keys, record.unit), source)
+    return replace(
+        problem, any_language=keys.get("any_language") is True, limit_per_test=keys.get("limit_per_test") is True
+    )
+
+
+def ground_truth_of(problem: Problem, limits: Limits) -> str:
+    """The JSON text of a problem's tests. It is read again, to prove that it judges as the problem does.
+
+    Args:
+        limits: the default limits of the problem's set.
+
+    Raises:
+        NotExpressible: the problem has no usable tests, or its tests have a part for which the format has no key.
+    """
+    if problem.fault is not None:
+        raise NotExpressible("its tests cannot be used")
+    if problem.test_style is TestStyle.COMPILE:
+        raise NotExpressible("it has no tests")
+    if problem.blank is not None:
+        raise NotExpressible("its tests need the repository's directory")
+    limits = problem.limits.apply(limits)
+    text = json.dumps(_MARK | _keys(problem, limits))
+    try:
+        keys = {"id": "-", "prompt": "-"} | json.loads(text)
+        is_same = _judges_alike(problem, problem_of_keys(keys, Record(1, keys), Source("row", ProblemFileError)))
+    except ProblemFileError:
+        is_same = False
+    if not is_same:
+        raise NotExpressible("a row has no key for a part of its tests")
+    return text
+
+
+def _keys(problem: Problem, limits: Limits) -> JSONObject:
+    usual = Limits()
+    keys: JSONObject = {
+        "language": problem.language.value,
+        "prompt": problem.prompt if problem.prompt_is_code else None,
+        **{name: getattr(problem, name) for name in ("prompt_is_code", "tests", "entry_point", "preamble", *_FLAGS)},
+        "in_process": problem.in_process,
+        "time_limit": None if limits.cpu_s == usual.cpu_s else limits.cpu_s,
+        "memory_limit": None if limits.memory_mb == usual.memory_mb else limits.memory_mb,
+        "process_limit": None if limits.processes == usual.processes else limits.processes,
+        "cases": [{"stdin": case.stdin, "expected_output": case.expected_output} for case in problem.cases],
+        "checker": _checker_keys(problem.checker),
+        "interactor": _checker_keys(problem.interactor),
+    }
+    keys = {name: value for name, value in keys.items() if value}
+    if problem.tests is not None and problem.language is Language.PYTHON:
+        keys["framework"] = problem.framework.value
+    if problem.test_style is TestStyle.OUTPUT:
+        comparison = problem.comparison
+        keys |= {"comparison": comparison.match.value, "case_sensitive": comparison.case_sensitive}
+        if comparison.match in (Match.NUMERIC, Match.FLOATS, Match.FRACTIONS):
+            keys["tolerance"] = comparison.tolerance
+    if problem.custom is not None:
+        keys |= {"command": problem.custom.command, "files": dict(problem.custom.files)}
+    if problem.project is not None:
+        keys["project"] = _project_keys(problem.project)
+    return keys
+
+
+def _checker_keys(checker: Checker | None) -> JSONObject | None:
+    if checker is None:
+        return None
+    language = NAMES.get(PurePosixPath(checker.main).suffix.removeprefix("."))
+    if language is None:
+        raise NotExpressible("its checker is built or started by a script")
+    return {
+        "source": checker.files[checker.main],
+        "language": language.value,
+        "convention": checker.convention.value,
+        "entry_point": checker.function,
+        "files": {name: text for name, text in checker.files.items() if name != checker.main},
+        "args": list(checker.args),
+    }
+
+
+def _project_keys(project: Project) -> JSONObject:
+    if project.tree.executable:
+        raise NotExpressible("its project has executable files")
+    try:
+        files = {path: content.decode() for path, content in project.tree.files.items()} | dict(project.files)
+    except UnicodeDecodeError:
+        raise NotExpressible("its project has binary files") from None
+    dependencies = {name: value for name, value in asdict(project.dependencies).items() if value}
+    return {
+        "editable": project.editable,
+        "build": project.build,
+        "test": project.test,
+        "files": files,
+        "expected_tests": project.expected_tests or None,
+        "reference": dict(project.reference),
+        "dependencies": dependencies or None,
+    }
+
+
+def _judges_alike(problem: Problem, read: Problem) -> bool:
+    # A row has no key for a larger output limit, which matters only if a right answer needs it.
+    longest = max((len(case.expected_output.encode(errors="replace")) for case in problem.cases), default=0)
+    is_checked = problem.checker is not None or problem.interactor is not None  # then no comparison is used
+    names = [name for name in _SAME_FIELDS if not (is_checked and name == "comparison")]
+    return longest < Limits().output_bytes and all(getattr(problem, name) == getattr(read, name) for name in names)

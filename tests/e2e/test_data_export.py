@@ -1,0 +1,196 @@
+"""`data export`: what is kept and dropped, the rows, that our rewards judge them, and that TRL trains on them."""
+
+from __future__ import annotations
+
+import json
+import threading
+import tracemalloc
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import halo_forge as hf
+from e2e.conftest import CommandLine
+from halo_forge.exporting.data import export_data
+from halo_forge.exporting.spec import ExportSpec
+from halo_forge.problems import load_problems
+from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
+from halo_forge.problems.rows import read_row, row_of
+from halo_forge.rewards import code_reward, compute_score
+from halo_forge.types import Case, Limits
+
+pytestmark = pytest.mark.slow
+
+PROJECT = Path(__file__).parents[2] / "examples" / "project" / "problems.jsonl"
+ADD = {"id": "add", "prompt": "Write add(a, b).", "tests": "assert add(1, 2) == 3"}
+NEG = {"id": "neg", "prompt": "def neg(x):\n", "prompt_is_code": True, "tests": "assert neg(1) == -1"}
+ECHO = {"id": "echo", "prompt": "Echo.", "language": "python", "cases": [{"stdin": "7", "expected_output": "7"}]}
+RIGHT, OTHER, WRONG = (f"```python\ndef add(a, b):\n    return {body}\n```" for body in ("a + b", "b + a", "a - b"))
+NEGATED = "```python\ndef neg(x):\n    return -x\n```"
+SCRIPT = [
+    {"problem_id": "add", "text": f"<think>\nPlus.\n</think>\n\n{RIGHT}"},
+    {"problem_id": "add", "text": OTHER},
+    {"problem_id": "add", "text": OTHER.replace("b + a", "b + a  # again")},
+    {"problem_id": "add", "text": RIGHT.replace("a + b", "sum((a, b))"), "finish_reason": "length"},
+    {"problem_id": "add", "text": WRONG},
+    {"problem_id": "neg", "text": NEGATED.replace("-x", "x")},
+    {"problem_id": "neg", "text": NEGATED, "try": 2},
+]
+RUN = ("benchmark", "run", "-m", "scripted:script.jsonl", "-p", "mine.jsonl", "-n", "5")
+
+
+@pytest.fixture(scope="module")
+def ran(tmp_path_factory: pytest.TempPathFactory) -> CommandLine:
+    """A directory with `run.json`: `add` has two distinct right answers, and `neg` is right at the second try."""
+    halo = CommandLine(tmp_path_factory.mktemp("export"))
+    halo.write("mine.jsonl", ADD, NEG)
+    halo.write("script.jsonl", *SCRIPT)
+    assert halo(*RUN, "--tries", "2", "--system-prompt", "Be brief.", "-o", "run.json").status == 0
+    return halo
+
+
+def exported(halo: CommandLine, output: str, *options: str) -> Any:
+    done = halo("data", "export", *options, "-o", output, "--json", "--overwrite")
+    assert done.status == 0, done.err
+    return json.loads(done.out)
+
+
+def test_sft_has_each_accepted_program_once_and_marks_the_failed_try(ran: CommandLine) -> None:
+    summary = exported(ran, "sft.jsonl", "run.json")
+    assert summary["kept"] == {"accepted": 2, "accepted after feedback": 1}
+    assert summary["dropped"] == {"failed": 7, "did not end by itself": 1, "the same program as another one": 5}
+    *adds, repair = ran.lines("sft.jsonl")
+    assert {"role": "assistant", "content": RIGHT, "reasoning_content": "Plus."} in [r["messages"][-1] for r in adds]
+    assert adds[0]["prompt"] == [{"role": "system", "content": "Be brief."}, {"role": "user", "content": ADD["prompt"]}]
+    roles = [(message["role"], message.get("weight")) for message in repair["messages"]]
+    assert roles == [("system", None), ("user", None), ("assistant", 0), ("user", None), ("assistant", None)]
+    assert repair["messages"][3]["content"] == ran.lines("run.tries/errors-2.samples.jsonl")[-1]["feedback"]
+    assert repair["completion"] == [{"role": "assistant", "content": NEGATED}]
+
+
+def test_pairs_and_kto_have_failed_answers_and_a_cap(ran: CommandLine) -> None:
+    summary = exported(ran, "pairs.jsonl", "run.json", "--format", "pairs")
+    (pair,) = ran.lines("pairs.jsonl")
+    assert (pair["problem_id"], pair["rejected"][0]["content"]) == ("add", WRONG)
+    assert pair["chosen"][0]["content"].startswith((RIGHT[:-4], OTHER[:-4]))
+    assert sum(summary["kept"].values()) + sum(summary["dropped"].values()) == 16  # 10 first tries, 6 second ones
+    exported(ran, "kto.jsonl", "run.json", "--format", "kto", "--per-problem", "1")
+    labels = sorted((row["problem_id"], row["label"]) for row in ran.lines("kto.jsonl"))
+    assert labels == [("add", False), ("add", True), ("neg", False), ("neg", True)]
+
+
+def test_from_python_a_completion_becomes_a_whole_program(halo: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(halo.directory)
+    halo.write("samples.jsonl", {"task_id": "neg", "completion": "    return -x\n"})
+    result = hf.score("samples.jsonl", halo.write("code.jsonl", NEG))
+    made = hf.export(result, output="out/sft.jsonl")
+    assert (made.path, made.rows) == (Path("out/sft.jsonl"), 1)
+    assert halo.lines("out/sft.jsonl")[0]["messages"][-1] == {"role": "assistant", "content": NEGATED}
+    assert hf.export(result, format="pairs", output="out/pairs.jsonl").path is None
+    assert [path.name for path in Path("out").iterdir()] == ["sft.jsonl"]
+
+
+def test_the_rewards_judge_exported_problems_as_they_are(halo: CommandLine) -> None:
+    halo.write("set.jsonl", ADD, NEG, ECHO, {"id": "bare", "prompt": "?"}, ADD | {"id": "in", "in_process": True})
+    summary = exported(halo, "grpo.jsonl", "set.jsonl", "--format", "grpo")
+    assert (summary["rows"], len(summary["dropped"])) == (3, 2)
+    exported(halo, "verl.jsonl", "set.jsonl", "--format", "verl")
+    rows = halo.lines("grpo.jsonl")
+    columns = {name: [row[name] for row in rows] for name in ("ground_truth", "problem_id")}
+    for answers, reward in (([RIGHT, NEGATED, "```python\nprint(input())\n```"], 1.0), ([WRONG] * 3, 0.0)):
+        completions = [[{"role": "assistant", "content": answer}] for answer in answers]
+        assert code_reward([row["prompt"] for row in rows], completions, **columns) == [reward] * 3
+        for row, answer in zip(halo.lines("verl.jsonl"), answers, strict=True):
+            truth = row["reward_model"]["ground_truth"]
+            assert compute_score(row["data_source"], answer, truth, row["extra_info"]) == reward
+
+
+def test_a_ground_truth_keeps_what_only_data_sets_have_and_refuses_what_it_would_lose() -> None:
+    problem = read_row({"question": "Echo.", "input_output": json.dumps({"inputs": ["1"], "outputs": ["1"]})})
+    read = read_row(row_of(ground_truth_of(problem, Limits(cpu_s=9))))
+    assert (read.any_language, read.preamble, read.limits.cpu_s) == (True, problem.preamble, 9)
+    with pytest.raises(NotExpressible, match="no key"):
+        ground_truth_of(replace(problem, cases=(Case("1", "1", args=("x",)),)), Limits())
+
+
+def test_a_project_is_exported_with_its_files_and_the_warning_of_training(halo: CommandLine) -> None:
+    done = halo("data", "export", str(PROJECT), "--format", "verl", "--limit", "1", "-o", "verl.jsonl")
+    assert "problems are exported although their tests run in the answer's process" in done.err
+    (row,) = halo.lines("verl.jsonl")
+    solution = load_problems(str(PROJECT)).problems[0].solution
+    assert solution is not None
+    assert compute_score("", solution, row["reward_model"]["ground_truth"], allow_in_process=True) == 1.0
+
+
+def test_a_benchmark_needs_a_flag_and_gets_a_warning(halo: CommandLine) -> None:
+    command = ("data", "export", "humaneval", "--format", "grpo", "-o", "rows.jsonl")
+    assert "humaneval has 164 test problems" in halo(*command).complaint
+    assert not list(halo.directory.iterdir())
+    assert "WARNING: humaneval has 164 test problems" in halo(*command, "--allow-test-problems").err
+    assert len(halo.lines("rows.jsonl")) == 164
+
+
+@pytest.mark.parametrize(
+    ("options", "says"),
+    [
+        (("run.json", "-o", "x.csv"), "extension .jsonl or .parquet"),
+        (("run.json", "-o", "script.jsonl"), "exists; choose another --output, or add --overwrite"),
+        (("run.json", "-o", "run.samples.jsonl", "--overwrite"), "a name that runs keep for their own files"),
+        (("run.json", "-o", "mine.jsonl", "--overwrite"), "a file that the export reads"),
+        (("run.json", "-o", "x.jsonl", "-p", "changed.jsonl"), "different problems under the id 'add'"),
+        (("run.json", "-o", "x.jsonl", "--limit", "1"), "--limit does not apply"),
+        (("composed", "-o", "x.jsonl"), "composed is a problem set"),
+        (("composed", "demo-train", "--format", "grpo", "-o", "x.jsonl"), "exports one problem set"),
+    ],
+)
+def test_a_mistake(ran: CommandLine, options: tuple[str, ...], says: str) -> None:
+    ran.write("changed.jsonl", ADD | {"tests": "assert add(1, 1) == 2"}, NEG)
+    done = ran("data", "export", *options)
+    assert (done.status, says in done.complaint) == (2, True), done.err
+    assert not (ran.directory / "x.jsonl").exists()
+
+
+def test_memory_does_not_grow_with_the_result(halo: CommandLine) -> None:
+    problems = halo.write("mine.jsonl", ADD)
+    halo.write("script.jsonl", {"problem_id": "add", "text": RIGHT + " word" * 2000})
+
+    def peak(samples: int) -> int:
+        assert halo(*RUN[:-1], str(samples), "-o", "run.json").status == 0
+        result, output = halo.directory / "run.json", halo.directory / f"{samples}.jsonl"
+        tracemalloc.start()
+        export_data(ExportSpec(sources=[result], prompts=problems, output=output), print, threading.Event())
+        try:
+            return tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+
+    few = peak(50)
+    assert peak(250) < few + 200_000  # the further texts have 2 MB
+
+
+@pytest.mark.filterwarnings("ignore")  # four libraries warn of each other
+@pytest.mark.parametrize("extension", ["jsonl", pytest.param("parquet", marks=pytest.mark.nightly)])
+@pytest.mark.parametrize(("form", "name"), [("sft", "SFT"), ("pairs", "DPO"), ("kto", "KTO"), ("grpo", "GRPO")])
+def test_trl_makes_a_step(
+    ran: CommandLine, request: pytest.FixtureRequest, tmp_path: Path, form: str, name: str, extension: str
+) -> None:
+    trl, datasets = pytest.importorskip("trl"), pytest.importorskip("datasets")
+    file = f"trl-{form}.{extension}"
+    exported(ran, file, "mine.jsonl" if form == "grpo" else "run.json", "--format", form)
+    loader = "json" if extension == "jsonl" else "parquet"
+    data = datasets.load_dataset(loader, data_files=str(ran.directory / file), split="train", cache_dir=str(tmp_path))
+    own = {"num_generations": 2, "max_completion_length": 4} if form == "grpo" else {}
+    arguments = getattr(trl, f"{name}Config")(
+        str(tmp_path), max_steps=1, per_device_train_batch_size=2, bf16=False, use_cpu=True, save_strategy="no", **own
+    )
+    rewards = {"reward_funcs": code_reward} if form == "grpo" else {}
+    model = str(request.getfixturevalue("small_directory"))
+    trainer = getattr(trl, f"{name}Trainer")(model, args=arguments, train_dataset=data, **rewards)
+    assert trainer.train().global_step == 1
+    if form == "sft":
+        learned = [token for token in trainer.train_dataset[-1]["labels"] if token >= 0]
+        assert trainer.processing_class.decode(learned).strip() == f"{NEGATED}<|im_end|>"
+    if form == "grpo":
+        assert trainer.state.log_history[-1]["rewards/code_reward/mean"] == 0

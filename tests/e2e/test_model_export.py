@@ -1,0 +1,175 @@
+"""`models export`: the file, the comparison of its prompts, its Modelfile in a real Ollama, and the check."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import socket
+import subprocess
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import httpx
+import pytest
+
+pytest.importorskip("peft", reason="exporting a model needs peft")
+
+import peft
+import transformers
+
+from e2e.conftest import CommandLine
+from halo_forge._util.child import Child
+from halo_forge.errors import ModelError, StoreError
+from halo_forge.exporting.model import ModelExport, export_model
+from halo_forge.exporting.spec import ModelExportSpec
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.gguf_export.compare import accepted_conversations, compare_prompts
+from halo_forge.models.gguf_export.modelfile import go_template
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.raft.examples import load_tokenizer
+from support.fixtures_models import THINKING_TEMPLATE, with_template
+from support.patience import LONG_S
+from support.small_models import small_model
+
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
+QUANTIZER = pytest.mark.skipif(shutil.which("llama-quantize") is None, reason="llama-quantize is not on the PATH")
+OLLAMA = pytest.mark.skipif(shutil.which("ollama") is None, reason="ollama is not on the PATH")
+
+
+def export(model: Path, output: Path, **settings: object) -> ModelExport:
+    return export_model(ModelExportSpec(model=model, output=output, **settings), None, print, threading.Event())
+
+
+@pytest.fixture(scope="module")
+def model(small_directory: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    place = tmp_path_factory.mktemp("export") / "small"
+    small_model("llama", small_directory, place, num_hidden_layers=1, hidden_size=128, head_dim=32)
+    shutil.copy(small_directory / "chat_template.jinja", place)
+    return place
+
+
+@pytest.fixture(scope="module")
+def made(model: Path) -> ModelExport:
+    return export(model, model.with_name("out"), quantization="q8_0")
+
+
+def tokenizer_with(model: Path, template: str) -> PromptTokenizer:
+    tokenizer = transformers.AutoTokenizer.from_pretrained(model)
+    tokenizer.chat_template = template
+    return PromptTokenizer(tokenizer, set(), SamplingSettings(), "model")
+
+
+def test_the_folder_has_the_file_and_a_modelfile_with_the_default_system_message(made: ModelExport) -> None:
+    assert (made.gguf.name, made.comparison.differences) == ("small-Q8_0.gguf", ())
+    assert made.modelfile is not None
+    text = made.modelfile.read_text()
+    assert text.startswith('FROM "./small-Q8_0.gguf"\nTEMPLATE """')
+    assert "You are a helpful AI assistant" in text
+    assert 'PARAMETER stop "<|im_end|>"\n' in text
+
+
+def test_a_wrong_chat_template_is_caught_before_any_sample(made: ModelExport, model: Path, halo: CommandLine) -> None:
+    with_template(made.gguf, THINKING_TEMPLATE, halo.directory / "wrong.gguf")
+    done = halo("models", "export", str(model), "--gguf", "wrong.gguf", "--check", "composed", "--margin", "5")
+    assert done.status == 1, done.err
+    assert "chat template: for a question, after 1 equal tokens the model gets 'system" in done.out
+    assert sorted(os.listdir(halo.directory / "models" / "wrong")) == ["export.json", "run.lock"]
+
+
+def test_an_end_token_that_the_file_lacks_is_caught_and_our_writer_names_it(
+    made: ModelExport, model: Path, tmp_path: Path
+) -> None:
+    """The template ends a turn with a token that is neither the tokenizer's EOS nor known to llama.cpp by name."""
+    other = Path(shutil.copytree(model, tmp_path / "other"))
+    tokenizer = transformers.AutoTokenizer.from_pretrained(model, extra_special_tokens=["<jupyter_start>"])
+    tokenizer.chat_template = tokenizer.chat_template.replace("<|im_end|>", "<jupyter_start>")
+    tokenizer.save_pretrained(other)
+    found = compare_prompts(made.gguf, load_tokenizer(other, SamplingSettings()))
+    assert "end token: the model stops at '<jupyter_start>', and the file does not" in found.differences
+    assert export(other, tmp_path / "out", quantization="f16").comparison.differences == ()
+
+
+def test_an_adapter_gives_the_file_of_its_merged_weights(model: Path, made: ModelExport, tmp_path: Path) -> None:
+    import gguf
+
+    config = peft.LoraConfig(r=2, target_modules=["v_proj"], init_lora_weights=False)
+    adapted = peft.get_peft_model(transformers.AutoModelForCausalLM.from_pretrained(model), config)
+    adapted.save_pretrained(tmp_path / "lora")
+    file = export(tmp_path / "lora", tmp_path / "out", quantization="f32").gguf
+    (written,) = (tensor for tensor in gguf.GGUFReader(file).tensors if tensor.name == "blk.0.attn_v.weight")
+    merged = adapted.merge_and_unload().model.layers[0].self_attn.v_proj.weight
+    assert written.data == pytest.approx(merged.detach().numpy())
+
+
+@QUANTIZER
+def test_llama_cpp_quantises(model: Path, tmp_path: Path) -> None:
+    import gguf
+
+    with pytest.raises(ModelError, match="unknown to llama-quantize"):
+        export(model, tmp_path / "out", quantization="Q4_K_MM")
+    file = export(model, tmp_path / "out").gguf
+    assert gguf.GGUFReader(file).fields["general.file_type"].contents() == gguf.LlamaFileType.MOSTLY_Q4_K_M
+    with pytest.raises(ModelError, match="IQ1_S needs an importance matrix"):
+        export(model, tmp_path / "tiny", quantization="IQ1_S")
+
+
+def test_a_missing_program_is_named_with_the_way_to_install_it(
+    model: Path, small_directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(ModelError, match=r"llama-quantize, which is not on the PATH; install it .*conda-forge"):
+        export(model, tmp_path / "out")
+    small_model("window", small_directory, tmp_path / "mistral", num_hidden_layers=1)
+    with pytest.raises(ModelError, match=r"mistral model.*convert_hf_to_gguf.py; run: git clone"):
+        export(tmp_path / "mistral", tmp_path / "out", quantization="f16")
+
+
+def test_a_folder_with_other_files_is_refused(model: Path) -> None:
+    with pytest.raises(StoreError, match="holds something else"):
+        export(model, model, quantization="f16")
+
+
+def test_a_template_that_moves_the_system_message_gets_no_go_template(model: Path) -> None:
+    moves = "{% for m in messages if m.role != 'system' %}{{ m.content }}{% endfor %}{{ messages[0].content }}"
+    assert go_template(tokenizer_with(model, moves), "") is None
+
+
+@pytest.mark.nightly
+def test_the_check_has_the_gates_exit_status_and_resumes(model: Path, halo: CommandLine) -> None:
+    check = ("--check", "composed:60", "--margin", "50", "--max-samples", "1", "--max-tokens", "2", "--json")
+    command = ("models", "export", str(model), "-q", "Q8_0", *check)
+    first, second = halo(*command, timeout=600), halo(*command, timeout=600)
+    assert (first.status, second.status) == (0, 0), first.err
+    assert ("converting" in first.err, "converting" in second.err) == (True, False)
+    assert json.loads(second.out)["decision"] == halo.json("models/small-Q8_0/check/decision.json")
+    assert "holds another export" in halo(*command, "-q", "f16", "-o", "models/small-Q8_0").complaint
+
+
+@pytest.fixture
+def ollama(tmp_path: Path) -> Iterator[dict[str, str]]:
+    """The environment of an Ollama server of the test's own."""
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        address = f"http://127.0.0.1:{free.getsockname()[1]}"
+    environment = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "OLLAMA_HOST": address, "OLLAMA_NO_CLOUD": "1"}
+    with Child(["ollama", "serve"], env=environment):
+        deadline = time.monotonic() + LONG_S
+        while time.monotonic() < deadline:
+            with suppress(httpx.HTTPError):
+                httpx.get(address, trust_env=False)
+                break
+            time.sleep(0.1)
+        yield environment
+
+
+@OLLAMA
+def test_ollama_renders_the_trained_prompts(made: ModelExport, model: Path, ollama: dict[str, str]) -> None:
+    subprocess.run(["ollama", "create", "small", "-f", str(made.modelfile)], env=ollama, check=True)
+    tokenizer = load_tokenizer(model, SamplingSettings())
+    for _, prompt in accepted_conversations(tokenizer):
+        body = {"model": "small", "messages": prompt.message_dicts(), "stream": False, "_debug_render_only": True}
+        answer = httpx.post(f"{ollama['OLLAMA_HOST']}/api/chat", json=body, timeout=LONG_S, trust_env=False).json()
+        assert answer["_debug_info"]["rendered_template"] == tokenizer.render(prompt)
