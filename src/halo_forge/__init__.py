@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from halo_forge.judge import Judge
     from halo_forge.raft.result import TrainingResult
     from halo_forge.result import Result
+    from halo_forge.workspace import Workspace
 
 __version__ = "0.1.0"
 
@@ -45,6 +46,7 @@ __all__ = [
     "Result",
     "TrainingResult",
     "UserError",
+    "Workspace",
     "compare",
     "decide",
     "export",
@@ -68,6 +70,7 @@ _MODULES = {
     "Result": "result",
     "TrainingResult": "raft.result",
     "UserError": "errors",
+    "Workspace": "workspace",
 }
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
+from halo_forge.episode import AgentFormat, Ending
 from halo_forge.errors import pluralise, quote
 from halo_forge.languages import Language
 from halo_forge.problems.base import ProblemSet
@@ -157,6 +158,15 @@ def _idle_tests(run: _JudgedRun) -> Iterator[Caveat]:
         yield run.on_problems("idle_tests", idle, what, "write it as: assert f(1) == 2, 'message'")
 
 
+def _not_official_images(run: _JudgedRun) -> Iterator[Caveat]:
+    if (official := run.result.swe_bench) is not None:
+        what = (
+            "the tests did not run in SWE-bench's official images; its official rate, which counts every instance "
+            f"without a verdict as a failure, is {official.resolved} of {official.asked}"
+        )
+        yield Caveat("not_official_images", what, "docs/reference/swe-bench.md lists the differences", official.asked)
+
+
 def _in_process(run: _JudgedRun) -> Iterator[Caveat]:
     if shared := [problem for problem in run.problems if problem.shares_process]:
         what = (
@@ -239,6 +249,26 @@ def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
         what = f"{run.share(found)} failed after being cut off at the token limit"
         advice = _if_sampled(run, "allow more with --max-tokens", "sample them again with a higher limit")
         yield _on_samples("cut_off", found, what, advice)
+
+
+def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
+    """Warn of episodes that failed after a limit had ended them, which another setting may change."""
+    if (agent := run.result.agent) is None:
+        return
+    is_text = run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT
+    of_format = f"try --agent-format {AgentFormat.TOOLS if is_text else AgentFormat.TEXT}"
+    if 2 * agent.cut_replies > agent.format_errors:
+        of_format = f"{pluralise(agent.cut_replies, 'reply', 'replies')} reached the token limit, so raise --max-tokens"
+    for ending, how, advice in (
+        (Ending.STEP_LIMIT, "at the step limit", "allow more with --max-steps"),
+        (Ending.CONTEXT_FULL, "with a full context", "give the model a longer one, if it has one"),
+        (Ending.FORMAT_ERRORS, "after repeated format errors", of_format),
+        (Ending.COST_LIMIT, "at the cost limit", "raise cost_limit in the file of --agent-config"),
+    ):
+        count = agent.endings.get(ending.value)
+        if count is not None and (failed := count.episodes - count.passed):
+            what = f"{failed} of {pluralise(agent.episodes, 'episode')} ended {how} and failed"
+            yield Caveat(f"agent_{ending}", what, advice, samples=failed)
 
 
 def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
@@ -340,6 +370,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _several_models,
     _no_tests,
     _idle_tests,
+    _not_official_images,
     _in_process,
     _needs_one_process,
     _prompt_too_long,
@@ -350,6 +381,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _only_reasoning,
     _perhaps_drafts,
     _cut_off,
+    _episodes_cut_short,
     _identical_samples,
     _other_language,
     _missing_package,

@@ -16,11 +16,12 @@ from pathlib import Path
 from halo_forge.errors import ModelError, UserError
 from halo_forge.events import Listener, Note
 from halo_forge.models import gguf
-from halo_forge.models.base import GenerationRequest, Sampler, omitted_settings, runs_on_this_cpu
+from halo_forge.models.base import GenerationRequest, ModelInfo, Sampler, omitted_settings, runs_on_this_cpu
 from halo_forge.models.defaults import described, with_model_sampling
 from halo_forge.models.function import ITS_OWN_SETTINGS, FunctionEngine, ModelFunction
 from halo_forge.models.registry import EngineRequest, ModelSource, check_request, find_model
 from halo_forge.runs import identity
+from halo_forge.runs.agent import agent_config, agent_sampling, open_agent
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.earlier import with_earlier_model_hash
 from halo_forge.runs.early_warning import warning_of_cut_thinking
@@ -60,11 +61,15 @@ class FromModel:
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
+        spec = spec.for_problems(chosen.problems.problems)
         self._spec, self._chosen, self._listener, self._cancel = spec, chosen, listener, cancel
         self._model = spec.model if callable(spec.model) else find_model(str(spec.model), spec.engine)
         self._check_own_settings()
         self._sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.problems, listener))
         problems = chosen.problems.problems
+        self._agent = agent_config(spec, problems) if spec.is_agent else None
+        if self._agent is not None:
+            self._sampling = agent_sampling(spec, self._agent, self._sampling, listener)
         self._asked = Scope({problem.id for problem in problems if problem.fault is None}, spec.samples_each)
         self.scope = Scope({problem.id for problem in problems}, spec.samples_each)
         self.wanted = spec.samples_each * len(problems)
@@ -121,6 +126,11 @@ class FromModel:
         """
         return self._spec.model_name or self._sampler.info.name
 
+    @property
+    def _info(self) -> ModelInfo:
+        """The engine's description of the model. No seed fixes an episode, whose commands may print anything."""
+        return self._sampler.info if self._agent is None else replace(self._sampler.info, deterministic=False)
+
     def _open_function(self, function: ModelFunction) -> Sampler:
         unknown = tuple(name for name in ITS_OWN_SETTINGS if name not in self._spec.chosen_sampling())  # if greedy
         self._sampling = replace(self._sampling, left_to_server=unknown)
@@ -152,7 +162,7 @@ class FromModel:
 
     def settings(self) -> JSONObject:
         """The part of the run's identity that determines the generated texts."""
-        info = {key: value for key, value in asdict(self._sampler.info).items() if key not in ("source", "size_bytes")}
+        info = {key: value for key, value in asdict(self._info).items() if key not in ("source", "size_bytes")}
         spec = self._spec
         tries = {} if spec.most_tries == 1 else {"tries": spec.most_tries, "feedback": spec.feedback_kind.value}
         return {"model": info, "sampling": self._sampling.identity(), "samples": spec.samples_each, **tries}
@@ -173,19 +183,23 @@ class FromModel:
         counts.to_generate = self.total - counts.already_generated
         if counts.to_generate or waiting:
             store.ensure_writable()
-        generate = None
-        if counts.to_generate:
-            if counts.already_generated:
-                self._listener(Note(f"resuming: {counts.already_generated} of {self.total} samples are there"))
-            problems = [problem for problem in judging.problems.problems if problem.id in self._asked.problems]
-            generate = partial(generate_missing, self._sampler, problems, self._spec.samples_each, store, self._cancel)
-            generate = partial(warning_of_cut_thinking, generate, self._sampling, self._listener)
-            generate = partial(self._generating, store, judging, generate)
-        backlog = (one for one in store.waiting() if self._asked.has(one.sample.key))
-        try:
+        with contextlib.ExitStack() as stack:
+            # also if the run ends early
+            stack.callback(lambda: identity.add_omitted_settings(store, omitted_settings(self._sampler)))
+            generate = None
+            if counts.to_generate:
+                if counts.already_generated:
+                    self._listener(Note(f"resuming: {counts.already_generated} of {self.total} samples are there"))
+                solver = self._sampler
+                if self._agent is not None:
+                    opening = open_agent(self._spec, self._agent, solver, judging, store, counts, self._cancel)
+                    solver = stack.enter_context(opening)
+                problems = [problem for problem in judging.problems.problems if problem.id in self._asked.problems]
+                generate = partial(generate_missing, solver, problems, self._spec.samples_each, store, self._cancel)
+                generate = partial(warning_of_cut_thinking, generate, self._sampling, self._listener)
+                generate = partial(self._generating, store, judging, generate)
+            backlog = (one for one in store.waiting() if self._asked.has(one.sample.key))
             yield Work(backlog, generate, None if self._spec.most_tries == 1 else lambda sample: ())
-        finally:  # also if the run ends early
-            identity.add_omitted_settings(store, omitted_settings(self._sampler))
 
     def try_again(self, store: RunStore, judging: Judging) -> str | None:
         """Run the later tries of the samples that failed. Returns the error message if generation failed."""
@@ -204,10 +218,12 @@ class FromModel:
     ) -> Iterator[Sample]:
         """Record the engine's version in the stored run, and return the samples that `generate` yields.
 
-        If the model runs on this machine's CPUs, judging gets a lower priority while it generates.
+        If the model runs on this machine's CPUs, judging gets a lower priority while it generates. An agent's commands
+        do not, because the model waits for them.
         """
         identity.add_engine_version(store, self._sampler.info.engine_version, self._listener)
-        return judging.sandbox.with_low_priority_programs(generate) if runs_on_this_cpu(self._sampler) else generate()
+        has_priority = runs_on_this_cpu(self._sampler) and self._agent is None
+        return judging.sandbox.with_low_priority_programs(generate) if has_priority else generate()
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
         """The samples that the result counts: the stored ones, plus placeholders for problems that cannot be judged."""
@@ -217,7 +233,7 @@ class FromModel:
         """The model's description for the result, with the engine versions and refused settings of all sessions."""
         stored = store.identity["model"]
         return (
-            asdict(self._sampler.info)
+            asdict(self._info)
             | {"name": self._name, "size_bytes": self._size}
             | {key: stored[key] for key in identity.GROWING if key in stored}
         )

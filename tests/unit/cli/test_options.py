@@ -11,10 +11,18 @@ import typer
 from typer.testing import CliRunner
 
 from halo_forge.cli.app import app
-from halo_forge.cli.options import JudgingOptions, ModelOptions, OutputOptions, ProblemOptions, SamplingOptions
+from halo_forge.cli.options import (
+    AgentOptions,
+    JudgingOptions,
+    ModelOptions,
+    OutputOptions,
+    ProblemOptions,
+    SamplingOptions,
+)
 from halo_forge.cli.verbs import benchmark, decide, export, from_repo, serve, tools, training
+from halo_forge.exporting.spec import ExportSettings
 from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE, DecideSettings
-from halo_forge.exporting.spec import ExportSpec
+from halo_forge.exporting.spec import ExportSettings
 from halo_forge.from_repo.spec import NOT_FOR_FROM_REPO, FromRepoSettings
 from halo_forge.raft.spec import NOT_FOR_RAFT, FullSettings, RaftSettings, SftSettings
 from halo_forge.runs.spec import RunSettings, ScoreSettings
@@ -22,9 +30,9 @@ from halo_forge.runs.spec import RunSettings, ScoreSettings
 ALL = (ProblemOptions, ModelOptions, SamplingOptions, JudgingOptions, OutputOptions)
 OF_RAFT = (*ALL, training.CycleOptions, training.TrainingOptions)
 COMMANDS = {
-    "benchmark run": (benchmark.RunOptions, ALL),
+    "benchmark run": (benchmark.RunOptions, (*ALL, AgentOptions)),
     "benchmark score": (benchmark.ScoreOptions, (ProblemOptions, JudgingOptions, OutputOptions)),
-    "benchmark decide": (decide.DecideOptions, ALL),
+    "benchmark decide": (decide.DecideOptions, (*ALL, AgentOptions)),
     "benchmark full": (training.FullOptions, OF_RAFT),
     "raft train": (training.RaftOptions, OF_RAFT),
     "sft train": (training.SftOptions, (training.TrainingOptions,)),
@@ -67,11 +75,11 @@ def test_a_command_has_all_options_of_its_groups_or_says_why_not(command: str) -
         ("raft train", RaftSettings, NOT_FOR_RAFT),
         ("sft train", SftSettings, ()),
         ("data from-repo", FromRepoSettings, NOT_FOR_FROM_REPO),
-        ("data export", ExportSpec, ("prompts",)),
+        ("data export", ExportSettings, ("prompts",)),
     ],
 )
 def test_every_option_is_a_setting_and_every_setting_an_option(command: str, settings: Any, refused: tuple) -> None:
-    inputs = {"model", "prompts", "samples_file", "data", "repository", "as_json", "config"}
+    inputs = {"model", "prompts", "samples_file", "data", "repository", "sources", "as_json", "config"}
     assert parameters(command) - inputs == set(settings.model_fields).difference(refused)
 
 

@@ -144,6 +144,7 @@ class RaftOptions(
         "metrics": "benchmark compare calculates them from the run's results",
         "price_in": "the model runs on this machine; a teacher takes it with --teacher-option",
         "price_out": "the model runs on this machine; a teacher takes it with --teacher-option",
+        "price_cached": "the model runs on this machine; a teacher takes it with --teacher-option",
         "results_jsonl": "each phase has its own sample file, with the verdicts",
         "rejudge": "later cycles were trained on the stored verdicts",
     }

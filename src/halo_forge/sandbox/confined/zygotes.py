@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
+import secrets
 import socket
 import subprocess
 import sys
@@ -13,10 +14,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge.sandbox import proc
-from halo_forge.sandbox.base import CONTROL_FD, Command, ResourceLimits, Zygote
+from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, ResourceLimits, Volume, Zygote
 from halo_forge.sandbox.confined import calls, mounts
 from halo_forge.sandbox.confined.directory import ROLES, ZygoteDirectory
-from halo_forge.sandbox.environment import UidSlots, environment, max_rlimits, prlimit_command
+from halo_forge.sandbox.environment import environment, max_rlimits, prlimit_command
 from halo_forge.sandbox.spawned import start_process
 from halo_forge.sandbox.zygote.host import RunningZygote
 from halo_forge.sandbox.zygote.job import ForkedProcess
@@ -27,6 +28,7 @@ _START = (
     "exec_programs(int(sys.argv[2]))"
 )
 _UNUSED_LIMITS = ResourceLimits(cpu_s=0, memory_mb=0, output_bytes=0, file_mb=0, tmp_mb=0, processes=0)
+_MAX_TOKEN = 2**32 - 1  # the filter compares 32 bits
 _CLEAN_UP_TIMEOUT_S = 120.0  # to remove a job's files from a slow disk
 
 
@@ -58,19 +60,30 @@ class ConfinedZygote(RunningZygote):
         RunningZygote.close(self)
 
 
-def start_zygote(kind: Zygote, parent: Path, slots: UidSlots | None, landlock: int) -> ConfinedZygote:
-    """Start a zygote with a directory in `parent`, a user id of `slots`, and this version of Landlock.
+def start_zygote(
+    kind: Zygote,
+    parent: Path,
+    user: contextlib.AbstractContextManager[int | None],
+    landlock: int,
+    volume: Volume | None = None,
+) -> ConfinedZygote:
+    """Start a zygote with a directory in `parent` and this version of Landlock.
+
+    Args:
+        user: provides its user id, and is left when the zygote is closed.
+        volume: the directories that its jobs write to, in place of an empty working directory.
 
     Raises:
         OSError: its files can't be made, or it can't be started.
         NoZygotes: it does not work.
     """
     with contextlib.ExitStack() as held:
-        uid = held.enter_context(slots.uid()) if slots else None
+        uid = held.enter_context(user)
         directory = held.enter_context(contextlib.closing(ZygoteDirectory(parent)))
         directory.fill(kind.start.files, uid)
-        settings = _settings(directory, kind.start, uid, landlock)
-        workdir = str(directory.workdir("job"))
+        token = 0 if volume is None else 1 + secrets.randbelow(_MAX_TOKEN)
+        settings = _settings(directory, kind.start, uid, landlock, volume) | {"token": token}
+        workdir = str(directory.workdir("job")) if volume is None else WORKDIR
         control, its_control = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         held.enter_context(control).setblocking(False)
         with its_control:
@@ -87,7 +100,7 @@ def start_zygote(kind: Zygote, parent: Path, slots: UidSlots | None, landlock: i
         writable = directory.workdir("job"), directory.shared_memory("job")
         zygote = ConfinedZygote(process, control, uid, None, workdir=workdir, writable=writable)
         try:
-            zygote.wait_until_ready(calls.filter_program(), settings)
+            zygote.wait_until_ready(calls.filter_program(token=token), settings)
         except BaseException:
             zygote.close()
             raise
@@ -95,12 +108,21 @@ def start_zygote(kind: Zygote, parent: Path, slots: UidSlots | None, landlock: i
         return zygote
 
 
-def _settings(directory: ZygoteDirectory, start: Command, uid: int | None, landlock: int) -> dict[str, object]:
+def _settings(
+    directory: ZygoteDirectory, start: Command, uid: int | None, landlock: int, volume: Volume | None
+) -> dict[str, object]:
     shared = mounts.shared_entries(directory, start.read_only, start.hidden)
     readable = [path for path in mounts.real_paths(shared, READ) if not path.is_relative_to(directory.path)]
     is_reachable = all(map(mounts.is_open_to_all, (directory.path.parent, *start.read_only, *readable)))
     # The monitor writes results into the memory of its callers, through /proc.
-    writable = directory.path, Path("/proc"), *mounts.real_paths(shared, DEVICE)
+    writable = [directory.path, Path("/proc"), *mounts.real_paths(shared, DEVICE)]
+    workdirs = {role: directory.workdir(role) for role in ROLES}
+    temporary = [directory.workdir("job"), directory.shared_memory("job")]
+    aliases = {}
+    if volume is not None:
+        aliases = {bytes(real): os.fsencode(path) for path, real in volume.mounts.items()}
+        writable.append(volume.directory)
+        workdirs["job"], temporary = volume.tree, [volume.shared_memory]
     return {
         "uid": uid,
         "ignores_permissions": uid is not None and not is_reachable,
@@ -108,8 +130,11 @@ def _settings(directory: ZygoteDirectory, start: Command, uid: int | None, landl
         "landlock": landlock,
         "readable": list(map(bytes, readable)),
         "writable": list(map(bytes, writable)),
-        "views": {role.encode(): mounts.view_table(shared, directory, role) for role in ROLES},
-        "numbers": calls.monitored_calls(),
+        "views": {role.encode(): mounts.view_table(shared, directory, role, volume) for role in ROLES},
+        "workdirs": {role.encode(): bytes(path) for role, path in workdirs.items()},
+        "temporary": list(map(bytes, temporary)),
+        "numbers": calls.monitored_calls(in_workspace=volume is not None),
+        "aliases": aliases,
         "seccomp": calls.seccomp_call(),
     }
 

@@ -35,7 +35,7 @@ async function render() {
   const models = index.models.map((_, model) => model).filter((model) => problem.outcomes[model].length);
   dialog.replaceChildren(
     heading(number, problem),
-    ...taskParts(texts && texts.task, problem.language ?? ""),
+    ...taskParts(texts && texts.task, problem.language ?? "", texts?.answers.flat().every((answer) => answer.episode)),
     texts ? "" : make("p", { class: "note" }, "The texts of this problem are not in this file."),
     make("div", { class: "columns" }, ...models.map((model) => column(problem, model, at[model], texts))),
   );
@@ -54,9 +54,10 @@ function heading(number, problem) {
     make("div", { class: "buttons" }, go(-1, "Previous", "back"), go(1, "Next", "on"), close));
 }
 
-function taskParts(task, language) {
+function taskParts(task, language, isOfAgents) {
   if (!task) return [];
-  const parts = [make("details", { open: true }, make("summary", {}, "Prompt"), box("Prompt", answerNodes(task.prompt, language, false)))];
+  // An agent never gets this prompt; its episode has its own.
+  const parts = isOfAgents ? [] : [make("details", { open: true }, make("summary", {}, "Prompt"), box("Prompt", answerNodes(task.prompt, language, false)))];
   if (task.tests) parts.push(make("details", {}, make("summary", {}, "Tests"), box("Tests", coloured(task.tests, language))));
   if (task.cases.length || task.casesLeftOut) parts.push(casesPart(task));
   return parts;
@@ -82,13 +83,13 @@ function column(problem, model, position, texts) {
       make("small", {}, count ? `${count[0]} of ${count[1]} passed` : "")),
     picker(letters, model, position, answer));
   if (answer?.later) part.append(conversation([{ ...answer, letter }, ...answer.later], texts.task, problem.language));
-  else part.append(outcomeLine(letter), ...(answer ? answerParts(answer, texts.task, problem.language) : []));
+  else part.append(outcomeLine(letter, answer?.episode), ...(answer ? answerParts(answer, texts.task, problem.language) : []));
   return part;
 }
 
-function outcomeLine(letter) {
+function outcomeLine(letter, episode) {
   return make("p", {}, make("b", { class: "outcome o-" + outcomeOf(letter) }, outcomeOf(letter).replaceAll("_", " ")),
-    " ", wordsOf(letter));
+    " ", episode && letter === "N" ? "no editable file was changed" : wordsOf(letter));
 }
 
 /** The tries of a sample in their order, with what the model was told between them and what it then changed. */
@@ -129,7 +130,8 @@ function picker(letters, model, position, answer) {
 }
 
 function answerParts(answer, task, language) {
-  const title = answer.form === "completion" ? "Answer (continues where the prompt ends)" : "Answer";
+  if (answer.episode) return episodeParts(answer, task);
+  const title = { completion: "Answer (continues where the prompt ends)", patch: "Patch" }[answer.form] ?? "Answer";
   return [facts(answer), ...verdictParts(answer, task), make("h4", {}, title), answerBox(answer, language)];
 }
 
@@ -141,6 +143,7 @@ function verdictParts(answer, task) {
 }
 
 function answerBox(answer, language) {
+  if (answer.form === "patch") return patchBox(answer.text);
   const nodes = answerNodes(answer.text, language ?? "", answer.form === "completion");
   return nodes.length ? box("Answer", nodes, "code") : make("p", { class: "note" }, "The answer is empty.");
 }
