@@ -6,6 +6,7 @@ import json
 import threading
 import tracemalloc
 from dataclasses import replace
+from importlib.resources import files
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,8 @@ from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.problems.rows import read_row, row_of
 from halo_forge.rewards import code_reward, compute_score
 from halo_forge.types import Case, Limits
+from support.agents import FIX, call, project, said, scripted
+from support.serving import serving
 
 pytestmark = pytest.mark.slow
 
@@ -51,6 +54,18 @@ def ran(tmp_path_factory: pytest.TempPathFactory) -> CommandLine:
     return halo
 
 
+@pytest.fixture(scope="module")
+def played(ran: CommandLine) -> CommandLine:
+    """The same directory with `agent.json`: one episode that ends by itself, and one that the step limit ends."""
+    ran.write("tasks.jsonl", project("ends"), project("goes on"))
+    scripts = {"[ends]": [said("", call("{broken")), FIX], "[goes on]": [FIX, *["true"] * 9]}
+    with serving(scripted(scripts), context=40_000) as server:
+        options = ("--agent", "--max-steps", "4", "-n", "1", "-o", "agent.json")
+        done = ran("benchmark", "run", "-m", server.url, "-p", "tasks.jsonl", *options)
+    assert done.status == 0, done.err
+    return ran
+
+
 def exported(halo: CommandLine, output: str, *options: str) -> Any:
     done = halo("data", "export", *options, "-o", output, "--json", "--overwrite")
     assert done.status == 0, done.err
@@ -68,6 +83,15 @@ def test_sft_has_each_accepted_program_once_and_marks_the_failed_try(ran: Comman
     assert roles == [("system", None), ("user", None), ("assistant", 0), ("user", None), ("assistant", None)]
     assert repair["messages"][3]["content"] == ran.lines("run.tries/errors-2.samples.jsonl")[-1]["feedback"]
     assert repair["completion"] == [{"role": "assistant", "content": NEGATED}]
+
+
+def test_an_episode_has_its_tool_calls_but_not_its_broken_ones(played: CommandLine) -> None:
+    summary = exported(played, "episodes.jsonl", "agent.json")
+    assert (summary["kept"], summary["dropped"]) == ({"accepted episodes": 1}, {"did not end by itself": 1})
+    (row,) = played.lines("episodes.jsonl")
+    assert [message["role"] for message in row["messages"]] == ["system", "user", "assistant", "tool", "assistant"]
+    assert row["messages"][2]["tool_calls"][0]["function"] == {"name": "bash", "arguments": {"command": FIX}}
+    assert row["tools"][0]["function"]["name"] == "bash"
 
 
 def test_pairs_and_kto_have_failed_answers_and_a_cap(ran: CommandLine) -> None:
@@ -174,23 +198,29 @@ def test_memory_does_not_grow_with_the_result(halo: CommandLine) -> None:
 @pytest.mark.parametrize("extension", ["jsonl", pytest.param("parquet", marks=pytest.mark.nightly)])
 @pytest.mark.parametrize(("form", "name"), [("sft", "SFT"), ("pairs", "DPO"), ("kto", "KTO"), ("grpo", "GRPO")])
 def test_trl_makes_a_step(
-    ran: CommandLine, request: pytest.FixtureRequest, tmp_path: Path, form: str, name: str, extension: str
+    played: CommandLine, request: pytest.FixtureRequest, tmp_path: Path, form: str, name: str, extension: str
 ) -> None:
     trl, datasets = pytest.importorskip("trl"), pytest.importorskip("datasets")
     file = f"trl-{form}.{extension}"
-    exported(ran, file, "mine.jsonl" if form == "grpo" else "run.json", "--format", form)
+    exported(played, file, *(["mine.jsonl"] if form == "grpo" else ["run.json", "agent.json"]), "--format", form)
+    path = str(played.directory / file)
     loader = "json" if extension == "jsonl" else "parquet"
-    data = datasets.load_dataset(loader, data_files=str(ran.directory / file), split="train", cache_dir=str(tmp_path))
-    own = {"num_generations": 2, "max_completion_length": 4} if form == "grpo" else {}
+    data = datasets.load_dataset(loader, data_files=path, split="train", cache_dir=str(tmp_path))
+    own = {"num_generations": 2, "max_completion_length": 4} if form == "grpo" else {"max_length": None}
     arguments = getattr(trl, f"{name}Config")(
         str(tmp_path), max_steps=1, per_device_train_batch_size=2, bf16=False, use_cpu=True, save_strategy="no", **own
     )
-    rewards = {"reward_funcs": code_reward} if form == "grpo" else {}
     model = str(request.getfixturevalue("small_directory"))
-    trainer = getattr(trl, f"{name}Trainer")(model, args=arguments, train_dataset=data, **rewards)
+    tokenizer = pytest.importorskip("transformers").AutoTokenizer.from_pretrained(model)
+    tokenizer.chat_template = (files("trl") / "chat_templates" / "qwen2_5.jinja").read_text()  # it has tools
+    rewards = {"reward_funcs": code_reward} if form == "grpo" else {}
+    trainer = getattr(trl, f"{name}Trainer")(
+        model, args=arguments, train_dataset=data, processing_class=tokenizer, **rewards
+    )
     assert trainer.train().global_step == 1
     if form == "sft":
-        learned = [token for token in trainer.train_dataset[-1]["labels"] if token >= 0]
-        assert trainer.processing_class.decode(learned).strip() == f"{NEGATED}<|im_end|>"
+        *_, repair, episode = (tokenizer.decode([t for t in row["labels"] if t >= 0]) for row in trainer.train_dataset)
+        assert repair.strip() == f"{NEGATED}<|im_end|>"
+        assert json.dumps({"name": "bash", "arguments": {"command": FIX}}) in episode
     if form == "grpo":
         assert trainer.state.log_history[-1]["rewards/code_reward/mean"] == 0

@@ -47,7 +47,7 @@ def export(model: Path, output: Path, **settings: object) -> ModelExport:
 @pytest.fixture(scope="module")
 def model(small_directory: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     place = tmp_path_factory.mktemp("export") / "small"
-    small_model("llama", small_directory, place, num_hidden_layers=1, hidden_size=128, head_dim=32)
+    small_model("llama", small_directory, place, num_hidden_layers=1, hidden_size=256, head_dim=64)
     shutil.copy(small_directory / "chat_template.jinja", place)
     return place
 

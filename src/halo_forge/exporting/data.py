@@ -74,7 +74,7 @@ def _rows_of_results(
         for source in sources:
             index.add(source, cancel)
         _note_unknown_ends(index.unknown_ends, listener)
-        to_rows = rows.of_samples(spec.format, has_repairs=_has_repairs(sources))
+        to_rows = rows.of_samples(spec.format, has_repairs=_has_repairs(sources), has_tools=index.has_tools)
         for problem in problems:
             if problem.hash not in allowed:
                 dropped[_FORGEABLE] += index.count(problem)

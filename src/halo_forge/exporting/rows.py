@@ -9,11 +9,13 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
+from halo_forge.episode import AgentFormat, Episode
 from halo_forge.exporting.samples import Answer
 from halo_forge.models.base import SamplingSettings
+from halo_forge.models.messages import BASH, conversation
 from halo_forge.problems.projects.prompt import code_block
 from halo_forge.raft.examples import split_thinking
 from halo_forge.solvers.prompts import chat_messages
@@ -44,21 +46,38 @@ ToRows = Callable[[Sequence[Answer], Counter[str]], Iterator[Row]]
 """Makes the rows of one problem's selected answers, and counts the answers that it leaves out."""
 
 
-def of_samples(form: str, *, has_repairs: bool) -> ToRows:
-    """The function for a format of samples. `has_repairs` says whether any row may have a failed try."""
-    formats: dict[str, ToRows] = {"sft": partial(_sft, has_repairs=has_repairs), "pairs": _pairs, "kto": _kto}
+def of_samples(form: str, *, has_repairs: bool, has_tools: bool) -> ToRows:
+    """The function for a format of samples.
+
+    All rows of a file have the same columns, so it has to be known whether any of them has a failed try, or tools.
+    """
+    sft = partial(_sft, has_repairs=has_repairs, has_tools=has_tools)
+    formats: dict[str, ToRows] = {"sft": sft, "pairs": _pairs, "kto": _kto}
     return formats[form]
 
 
-def _sft(answers: Sequence[Answer], _dropped: Counter[str], *, has_repairs: bool) -> Iterator[Row]:
+def _sft(answers: Sequence[Answer], _dropped: Counter[str], *, has_repairs: bool, has_tools: bool) -> Iterator[Row]:
     for answer in answers:
-        prompt, completion = _prompt(answer), _completion(answer)
+        episode = answer.sample.episode
+        prompt, completion = (_prompt(answer), _completion(answer)) if episode is None else _of_episode(episode)
         columns: JSONObject = {"messages": [*prompt, *completion]}
         if has_repairs:
             # A failed try must not be learned. Other trainers read `weight`; TRL reads the two further columns.
             context = [one | {"weight": 0} if one["role"] == "assistant" else one for one in prompt]
             columns = {"messages": [*context, *completion], "prompt": prompt, "completion": completion}
+        if has_tools:
+            columns["tools"] = [BASH.as_dict()] if episode is not None and episode.format is AgentFormat.TOOLS else []
         yield _row(columns, answer)
+
+
+def _of_episode(episode: Episode) -> tuple[list[JSONObject], list[JSONObject]]:
+    """An episode's task, and the rest of its conversation. Replies without a usable call are left out."""
+    steps = tuple(step for step in episode.steps if step.format_error is None)
+    system, task, *rest = (one.as_dict(encode_arguments=False) for one in conversation(replace(episode, steps=steps)))
+    for step, reply in zip(steps, (message for message in rest if message["role"] == "assistant"), strict=True):
+        if step.reasoning:
+            reply["reasoning_content"] = step.reasoning
+    return [system, task], rest
 
 
 def _pairs(answers: Sequence[Answer], dropped: Counter[str]) -> Iterator[Row]:
@@ -82,6 +101,8 @@ def _row(columns: JSONObject, *answers: Answer) -> Row:
 def _kind(answer: Answer) -> str:
     if not answer.passed:
         return "failed"
+    if answer.sample.episode is not None:
+        return "accepted episodes"
     return "accepted after feedback" if answer.problem.history else "accepted"
 
 

@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Self
 
+from halo_forge.episode import AgentFormat, Ending
 from halo_forge.errors import Cancelled, ResultFileError, StoreError, quote_path
 from halo_forge.exporting.sources import Source
 from halo_forge.raft.examples import split_thinking
@@ -23,7 +24,7 @@ from halo_forge.raft.select import Sieve, TrainingCandidate, normalised_program,
 from halo_forge.results.raft_run import Dropped
 from halo_forge.store import RunFiles, Scope, read_samples_file
 from halo_forge.store.tries import read_tries
-from halo_forge.types import FinishReason, Problem, Sample, Turn
+from halo_forge.types import FinishReason, Problem, Sample, SampleForm, Turn
 
 _SCHEMA = """
 PRAGMA journal_mode = OFF;
@@ -56,10 +57,12 @@ class SampleIndex:
 
     Attributes:
         unknown_ends: the number of samples without a finish reason, as in a file that was only scored.
+        has_tools: whether an episode among them has tool calls.
     """
 
     def __init__(self, path: Path, seed: int) -> None:
         self.unknown_ends = 0
+        self.has_tools = False
         self._path, self._seed = path, seed
         self._system_prompts: list[str | None] = []  # by result
         self._database = sqlite3.connect(path)
@@ -95,6 +98,7 @@ class SampleIndex:
             sample, verdict = replace(judged.sample, token_ids=None), judged.verdict
             scores[sample.problem_id, verdict.score] += attempt == 1
             self.unknown_ends += sample.finish_reason is FinishReason.UNKNOWN
+            self.has_tools |= sample.episode is not None and sample.episode.format is AgentFormat.TOOLS
             candidate = TrainingCandidate(sample, verdict, cycle=number + 1, of_base=False)
             rank = random_key(candidate, self._seed)
             yield hashes[sample.problem_id], number, str(sample.index), attempt, rank, pickle.dumps(candidate)
@@ -123,7 +127,7 @@ class SampleIndex:
             reason = _unusable(candidate, attempt, form)
             if reason is None:
                 asked = problem.in_try(self._history(problem, result, index, attempt, sample))
-                reason = sieve.drops(problem.id, _digest(normalised_program(asked, sample)), group=passed)
+                reason = sieve.drops(problem.id, _digest(asked, sample), group=passed)
             if reason is None:
                 kept.append(Answer(asked, sample, passed, self._system_prompts[result]))
             else:
@@ -146,6 +150,12 @@ def _unusable(candidate: TrainingCandidate, attempt: int, form: str) -> str | No
         return Dropped.NOT_JUDGED
     if form == "sft" and not verdict.passed:
         return "failed"
+    if sample.episode is not None:
+        if form != "sft":  # DPO and KTO would put the output of its commands into the loss
+            return "an episode, which only the format sft takes"
+        return None if sample.episode.ending is Ending.FINISHED else Dropped.CUT_OFF
+    if sample.form is SampleForm.PATCH:
+        return "a patch without the conversation that led to it"
     if sample.finish_reason not in (FinishReason.STOP, FinishReason.UNKNOWN):
         return Dropped.CUT_OFF
     if form == "pairs" and attempt > 1:
@@ -153,5 +163,7 @@ def _unusable(candidate: TrainingCandidate, attempt: int, form: str) -> str | No
     return None if split_thinking(sample)[1].strip() else "empty"
 
 
-def _digest(program: str | None) -> bytes:
+def _digest(problem: Problem, sample: Sample) -> bytes:
+    """Identifies a sample's program. Two episodes are the same if they end with the same patch."""
+    program = sample.text if sample.form is SampleForm.PATCH else normalised_program(problem, sample)
     return hashlib.sha256(repr(program).encode()).digest()[:16]

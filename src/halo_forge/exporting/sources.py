@@ -16,7 +16,7 @@ from halo_forge.errors import ProblemFileError, ResultFileError, UserError, quot
 from halo_forge.events import Listener, Note
 from halo_forge.exporting.spec import ExportSpec
 from halo_forge.exporting.writing import refuse_input
-from halo_forge.problems import ProblemSet, composed, humaneval, load_problems
+from halo_forge.problems import ProblemSet, composed, humaneval, load_problems, swe_bench
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.registry import names
@@ -100,7 +100,7 @@ def _typed_name(name: str) -> str | None:
     """What ``--prompts`` takes for a set's name in a result: a known name, or a file in the working directory."""
     if (size := re.fullmatch(rf"{composed.NAME}-(\d+)", name)) is not None:
         return f"{composed.NAME}:{size[1]}"
-    known = {_set_name(typed): typed for typed in (*DATA_SETS, *BENCHMARKS, polyglot.NAME, *names())}
+    known = {_set_name(typed): typed for typed in (*DATA_SETS, *BENCHMARKS, polyglot.NAME, *swe_bench.SETS, *names())}
     return known.get(name) or next(filter(os.path.exists, (f"{name}.jsonl", f"./{name}")), None)
 
 
@@ -111,9 +111,8 @@ def _set_name(typed: str) -> str:
 def count_test_problems(problem_set: ProblemSet, result: Path | None) -> int:
     """How many problems belong to a benchmark, or were held out by the training that `result` is a part of."""
     name = problem_set.name
-    is_benchmark = name in (humaneval.NAME, *TRAINING_SETS, *map(_set_name, BENCHMARKS)) or name.startswith(
-        polyglot.NAME
-    )
+    benchmarks = map(_set_name, (humaneval.NAME, *TRAINING_SETS, *BENCHMARKS, *swe_bench.SETS))
+    is_benchmark = name in benchmarks or name.startswith(polyglot.NAME)
     if is_benchmark or (problem_set.revision is not None and _TEST_SPLIT.fullmatch(name)):
         return len(problem_set.problems)
     held_out = set() if result is None else _held_out(result)

@@ -209,6 +209,7 @@ class Runner:
         spec = RunSpec(
             **teacher.settings.given() | {"prompt_style": style},
             model=teacher.model,
+            agent=False,
             prompts=plan.trained_on,
             only=ids,
             samples=plan.drawn.samples,

@@ -20,7 +20,6 @@ from halo_forge.cli.options import (
     SamplingOptions,
 )
 from halo_forge.cli.verbs import benchmark, decide, export, from_repo, serve, tools, training
-from halo_forge.exporting.spec import ExportSettings
 from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE, DecideSettings
 from halo_forge.exporting.spec import ExportSettings
 from halo_forge.from_repo.spec import NOT_FOR_FROM_REPO, FromRepoSettings
