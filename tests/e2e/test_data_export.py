@@ -16,6 +16,7 @@ import halo_forge as hf
 from e2e.conftest import CommandLine
 from halo_forge.exporting.data import export_data
 from halo_forge.exporting.spec import ExportSpec
+from halo_forge.exporting.writing import write_rows
 from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.problems.rows import read_row, row_of
@@ -174,6 +175,19 @@ def test_a_mistake(ran: CommandLine, options: tuple[str, ...], says: str) -> Non
     done = ran("data", "export", *options)
     assert (done.status, says in done.complaint) == (2, True), done.err
     assert not (ran.directory / "x.jsonl").exists()
+
+
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("loader", ["json", "parquet"])
+def test_datasets_loads_a_kind_of_message_that_comes_late(tmp_path: Path, loader: str) -> None:
+    datasets = pytest.importorskip("datasets")
+    plain = {"messages": [{"role": "user", "content": "x" * 1000}], "tools": []}
+    late = {"messages": [{"role": "tool", "content": "1", "tool_call_id": "a"}], "tools": [{"type": "function"}]}
+    path = tmp_path / f"rows.{'jsonl' if loader == 'json' else loader}"
+    write_rows((json.dumps(row).encode() + b"\n" for row in [*[plain] * 100, late]), tmp_path, path)
+    small_chunks = {"chunksize": 20_000} if loader == "json" else {}
+    data = datasets.load_dataset(loader, data_files=str(path), split="train", cache_dir=str(tmp_path), **small_chunks)
+    assert list(data) == [plain, late, *[plain] * 99]
 
 
 def test_memory_does_not_grow_with_the_result(halo: CommandLine) -> None:

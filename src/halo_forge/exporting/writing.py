@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -15,11 +16,11 @@ from halo_forge.exporting.spec import PARQUET
 from halo_forge.models.packages import not_installed
 from halo_forge.runs.outputs import check_writable
 from halo_forge.store import RunFiles, files
-from halo_forge.store.lines import read_lines
 from halo_forge.types import JSONObject
 
 _ROW_GROUP_BYTES = 4 * 1024 * 1024
 _PLAIN_MESSAGE = {"role", "content"}
+_Shape = tuple[str, frozenset[str]]  # a column that holds lists, and the keys of one of their items
 
 
 def check_output(output: Path, *, overwrite: bool, inputs: Iterable[str | Path | None]) -> None:
@@ -54,22 +55,36 @@ def staging_folder(output: Path) -> Iterator[Path]:
 
 
 def write_rows(lines: Iterable[bytes], folder: Path, output: Path) -> int:
-    """Write lines of JSON to `output` by way of `folder`, and return their number. Without any, nothing is written."""
+    """Write lines of JSON to `output` by way of `folder`, and return their number. Without any, nothing is written.
+
+    The first row with each kind of message is moved to the top. The library `datasets` infers the types of a JSONL file
+    from its first 10 MB, and fails on a key such as ``tool_calls`` that appears only later.
+    """
     staged, count = folder / "rows.jsonl", 0
+    seen: set[_Shape] = set()
     with files.store_errors(output):
-        with staged.open("wb") as file:
+        with staged.open("wb") as top, tempfile.TemporaryFile(dir=folder) as rest:
             for line in lines:
-                file.write(line)
+                shapes = _shapes(json.loads(line))
+                (rest if shapes <= seen else top).write(line)
+                seen |= shapes
                 count += 1
+            rest.seek(0)
+            shutil.copyfileobj(rest, top)
         if count:
-            finished = _as_parquet(staged) if output.name.endswith(PARQUET) else staged
+            irregular = {column for column, keys in seen if keys != _PLAIN_MESSAGE}
+            finished = _as_parquet(staged, irregular) if output.name.endswith(PARQUET) else staged
             files.sync(finished)
             finished.replace(output)
     return count
 
 
-def _as_parquet(staged: Path) -> Path:
-    """Convert the rows. Lists of plain messages become lists of structs, and all other lists have JSON items.
+def _shapes(row: JSONObject) -> set[_Shape]:
+    return {(column, frozenset(item)) for column, value in row.items() if isinstance(value, list) for item in value}
+
+
+def _as_parquet(staged: Path, irregular: set[str]) -> Path:
+    """Convert the rows. Lists of plain messages become lists of structs, and `irregular` columns lists of JSON.
 
     A struct would give each message the keys of all others, filled with null, and a chat template that finds the key
     ``tool_calls`` takes the message for a call.
@@ -77,7 +92,6 @@ def _as_parquet(staged: Path) -> Path:
     import pyarrow
     from pyarrow import parquet
 
-    irregular = {name for line in read_lines(staged) for name in _irregular_columns(json.loads(line))}
     target, writer = staged.with_suffix(PARQUET), None
     for rows in _row_groups(staged):
         table = pyarrow.table({name: _column([row[name] for row in rows], name in irregular) for name in rows[0]})
@@ -86,12 +100,6 @@ def _as_parquet(staged: Path) -> Path:
     assert writer is not None
     writer.close()
     return target
-
-
-def _irregular_columns(row: JSONObject) -> Iterator[str]:
-    for name, value in row.items():
-        if isinstance(value, list) and any(item.keys() != _PLAIN_MESSAGE for item in value):
-            yield name
 
 
 def _column(values: list[Any], as_json: bool) -> Any:

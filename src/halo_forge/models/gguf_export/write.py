@@ -51,7 +51,8 @@ def export_gguf(directory: Path, gguf: Path, file_type: str = "f16", tokenizer_f
     if file_type not in FILE_TYPES:
         types = ", ".join(FILE_TYPES)
         raise ModelError(
-            f"'{file_type}' is none of {types}; for other types use halo-forge models export, which runs llama-quantize"
+            f"'{file_type}' is none of {types}; for other types use halo-forge models export, or llama.cpp's "
+            "convert_hf_to_gguf.py and llama-quantize"
         )
     require_packages(_PACKAGES, f"writing {gguf} needs")
     if (directory / ADAPTER_FILE).is_file():
