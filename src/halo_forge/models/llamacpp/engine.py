@@ -9,7 +9,7 @@ cached prompts); and only one prompt at a time, because prompts that share a ste
 their lengths. With weights in float32 or float16, and on a GPU, the order of llama.cpp's sums depends on how many
 samples share a step, so `ModelInfo.deterministic` is false. A GPU gets flash attention and all prompts at once.
 
-An agent's turns reuse the cached prompt of their slot, so its texts depend on more than the seed.
+An agent gives all three up for speed, so its texts depend on more than the seed. Each episode keeps one slot.
 
 The temperature is applied before the truncations, as in transformers and vLLM. By default llama.cpp would truncate
 first, and would apply top-k 40 and min-p 0.05.
@@ -180,7 +180,7 @@ class LlamaCppEngine:
         body = self._body(request) | prompt_fields
         stream = Stream(request, self._style, deliver, opened, self._own_stops(prompt))
         caught: list[Exception] = []
-        in_prefill = self.on_processors
+        in_prefill = self.on_processors and self.settings.agent is None
         if not in_prefill:
             prefill_done()
 
