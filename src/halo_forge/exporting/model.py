@@ -115,7 +115,7 @@ def export_model(
     _write_modelfile(folder / _MODELFILE, gguf, model, comparison, listener)
     decision = None
     if check is not None:
-        listener(Note("the file has the model's tokenizer, chat template and end token"))
+        listener(Note("the prompts are the same; the check starts"))
         own = {"output": folder / _CHECK, "model_name": (source.name, name)}
         settings = DecideSettings(**check.settings.given() | own)
         decision = decide([spec.model, gguf], check.prompts, settings, listener, cancel)

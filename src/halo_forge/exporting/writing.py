@@ -28,8 +28,9 @@ def check_output(output: Path, *, overwrite: bool, inputs: Iterable[str | Path |
     typed = f"--output {quote_path(str(output))}"
     RunFiles.of(output)  # refuses the names of a run's own files
     check_writable(output.parent, typed)
-    for name in filter(None, inputs):
-        refuse_input(output, name)
+    for name in inputs:
+        if name is not None:
+            refuse_input(output, name)
     if output.exists() and not output.is_file():
         raise UserError(f"{typed} is not a regular file; choose another --output")
     if output.exists() and not overwrite:

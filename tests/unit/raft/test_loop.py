@@ -120,7 +120,7 @@ def test_a_phase_is_an_ordinary_run(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     output = tmp_path / "x.json"
     with pytest.raises(PhaseFailed):
         runner(plan, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(8, 0.8), 7, output)
-    given: Any = {"samples": 8, "k": [1, 5, 8], "temperature": 0.8, "seed": 7, "max_tokens": 9}
+    given: Any = {"samples": 8, "k": [1, 5, 8], "temperature": 0.8, "seed": 7, "max_tokens": 9, "agent": False}
     assert specs == [RunSpec(model="m", prompts="train", only="ids", output=output, **given)]
 
 
