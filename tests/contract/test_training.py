@@ -11,6 +11,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext
 from dataclasses import replace
+from importlib.resources import files
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -19,7 +20,17 @@ import pytest
 
 from halo_forge.errors import TrainingError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
-from halo_forge.raft.examples import IGNORED, Example, load_tokenizer, read_examples, to_example, write_examples
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.raft.checkpoints import Checkpoints
+from halo_forge.raft.examples import (
+    IGNORED,
+    Example,
+    from_teacher,
+    load_tokenizer,
+    read_examples,
+    to_example,
+    write_examples,
+)
 from halo_forge.raft.phases import Trainer
 from halo_forge.raft.plan import CyclePaths
 from halo_forge.raft.training import (
@@ -73,6 +84,11 @@ def shared_base(small_directory: Path, tmp_path_factory: pytest.TempPathFactory)
     return place
 
 
+@pytest.fixture(scope="module")
+def small_tokenizer(small_directory: Path) -> Any:
+    return transformers.AutoTokenizer.from_pretrained(small_directory)
+
+
 @pytest.fixture
 def base(shared_base: Path, tmp_path: Path) -> Path:
     """The same model in a directory of the test's own."""
@@ -95,7 +111,7 @@ def trained(given: Job) -> train.LoraTrainer:
     """Done, in this process, with its figures written."""
     trainer = train.LoraTrainer(given, quiet)
     trainer.train()
-    given.write_figures(trainer.compare_and_save(1.0))
+    given.write_figures(trainer.compare_and_save())
     return trainer
 
 
@@ -154,6 +170,36 @@ def test_a_model_that_knows_several_ends_keeps_the_one_it_wrote(model_directory:
     words = load_tokenizer(model_directory, SamplingSettings())
     for end in words.eos_token_ids:
         assert to_example(words, ASK, Sample("p", 0, "x", token_ids=(104, end)), 1).answer == (104, end)
+
+
+@pytest.mark.parametrize(
+    "taught",
+    [
+        Sample("p", 0, "<think>\nHm.\n</think>\n\nhello", token_ids=(7, END)),
+        Sample("p", 0, "Hm.\n</think>\n\nhello"),
+        Sample("p", 0, "<|channel|>analysis<|message|>Hm.<|end|><|start|>assistant<|channel|>final<|message|>hello"),
+        Sample("p", 0, "hello", reasoning="Hm."),
+    ],
+)
+@pytest.mark.parametrize(
+    ("template", "thinking", "learned"),
+    [
+        ("smollm2", None, "hello"),
+        ("qwen3_instruct_2507", None, "hello"),
+        ("qwen3", False, "hello"),
+        ("qwen3", None, "<think>\nHm.\n</think>\n\nhello"),
+        ("qwen3_thinking_2507", None, "Hm.\n</think>\n\nhello"),
+    ],
+)
+def test_a_teachers_thinking_is_learned_only_by_a_student_that_thinks(
+    small_tokenizer: Any, taught: Sample, template: str, thinking: bool | None, learned: str
+) -> None:
+    """The templates are the models' own, as TRL ships them."""
+    small_tokenizer.chat_template = (files("trl") / "chat_templates" / f"{template}.jinja").read_text()
+    student = PromptTokenizer(small_tokenizer, {END}, SamplingSettings(thinking=thinking), "student")
+    example = from_teacher(student, ASK, taught, 1)
+    assert small_tokenizer.decode(example.answer) == f"{learned}<|im_end|>"
+    assert list(example.prompt) == student.encode(prompt_for(ASK, student.settings))
 
 
 def test_examples_come_back_as_they_were(tmp_path: Path) -> None:
@@ -282,6 +328,44 @@ def test_the_same_seed_is_the_same_training(finished: Job) -> None:
     assert weights[0] == weights[1] != weights[2]
 
 
+class Killed(Exception):
+    """Ends a training as a kill would."""
+
+
+def interrupted(given: Job, at_step: int) -> None:
+    def report(**message: Any) -> None:
+        if message.get("step", [0])[0] == at_step:
+            raise Killed
+
+    with pytest.raises(Killed):
+        train.LoraTrainer(given, report).train()
+
+
+def test_a_resumed_training_ends_with_the_same_weights(finished: Job) -> None:
+    """Step 10 is in the middle of the fourth epoch. The last checkpoint is that of a kill while merging."""
+    given = job(finished.base, "resumed")
+    interrupted(given, at_step=13)
+    (given.place / "trainer" / "checkpoint-15").mkdir()  # as if the kill had come while it was written
+    trainer = train.LoraTrainer(given, quiet)
+    assert len(trainer.steps) == 10
+    trainer.train()
+    assert [path.name for path in (given.place / "trainer").glob("checkpoint-*")] == ["checkpoint-30"]
+    trained(given)
+    ours, calm = (read_figures(one.place / FIGURES) for one in (given, finished))
+    assert (ours.steps, ours.tokens) == (calm.steps, calm.tokens)
+    weights = [(one.place / FINAL_MODEL / "model.safetensors").read_bytes() for one in (given, finished)]
+    assert weights[0] == weights[1]
+
+
+def test_a_checkpoint_is_for_the_same_examples_and_settings_but_any_micro_batch(base: Path) -> None:
+    given = job(base)
+    interrupted(given, at_step=6)
+    assert Checkpoints(replace(given, settings=replace(SETTINGS, micro_batch=2))).latest() is not None
+    assert Checkpoints(replace(given, settings=replace(SETTINGS, learning_rate=1e-5))).latest() is None
+    write_examples(given.examples, EXAMPLES[:2])
+    assert Checkpoints(given).latest() is None
+
+
 def test_how_many_are_in_memory_at_once_changes_no_step(base: Path) -> None:
     """Up to rounding: gradients are gathered over the answers' tokens of a whole batch."""
     found = []
@@ -349,7 +433,7 @@ def test_no_learning_rate(base: Path) -> None:
     trainer = train.LoraTrainer(job(base, settings=replace(SETTINGS, learning_rate=0.0, steps=20)), quiet)
     trainer.train()
     with pytest.raises(TrainingError, match="the learning rate was 0 at every step"):
-        check_figures(trainer.compare_and_save(1.0))
+        check_figures(trainer.compare_and_save())
 
 
 def test_an_answer_that_is_longer_than_the_model(base: Path) -> None:

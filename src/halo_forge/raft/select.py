@@ -1,6 +1,6 @@
 """Selects the samples that a model is trained on: rewards, normalised programs, and the rules of selection.
 
-Pure functions; each dropped sample is counted under one reason.
+Each dropped sample is counted under one reason.
 
 Sources: best of K for each prompt, and fresh samples in every cycle (RAFT, arXiv:2304.06767); a cap for each problem,
 and training from the base again (ReST-EM, arXiv:2312.06585); *distinct* correct solutions are what helps (RFT,
@@ -14,7 +14,7 @@ import hashlib
 import re
 import warnings
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from halo_forge.errors import JudgeError
@@ -140,6 +140,13 @@ Candidate = TrainingCandidate  # the released name
 Program = Callable[[TrainingCandidate], str | None]
 """Returns a candidate's program, normalised so that formatting does not matter; ``None`` if it has no code."""
 
+Fits = Callable[[TrainingCandidate], bool]
+"""Whether a candidate fits into the context of the model that is trained. A teacher's sample may be too long."""
+
+
+def _always(_candidate: TrainingCandidate) -> bool:
+    return True
+
 
 @dataclass(frozen=True, slots=True)
 class TrainingSelection:
@@ -157,7 +164,26 @@ class TrainingSelection:
 Selection = TrainingSelection  # the released name
 
 
-def select(candidates: Iterable[TrainingCandidate], program: Program, rules: Rules) -> TrainingSelection:
+class Sieve:
+    """Lets each program of a problem pass once, and at most `cap` programs for each problem."""
+
+    def __init__(self, cap: int) -> None:
+        self._cap = cap
+        self._programs: set[tuple[str, Hashable]] = set()
+        self._counts: Counter[tuple[str, Hashable]] = Counter()
+
+    def drops(self, problem_id: str, program: Hashable, group: Hashable = None) -> Dropped | None:
+        """Why the next sample is dropped; ``None`` if it passes. Each `group` of a problem has a cap of its own."""
+        if (problem_id, program) in self._programs:
+            return Dropped.REPEATED
+        self._programs.add((problem_id, program))
+        self._counts[problem_id, group] += 1
+        return Dropped.OVER_CAP if self._counts[problem_id, group] > self._cap else None
+
+
+def select(
+    candidates: Iterable[TrainingCandidate], program: Program, rules: Rules, fits: Fits = _always
+) -> TrainingSelection:
     """Select the samples to train on from those of all cycles so far, whose order does not matter.
 
     A later try is kept only if it is correct. First and later tries share a problem's cap; first tries have priority.
@@ -168,9 +194,8 @@ def select(candidates: Iterable[TrainingCandidate], program: Program, rules: Rul
     solved = _solved(judged, rules.solved_above)
     kept: list[TrainingCandidate] = []
     dropped: Counter[Dropped] = Counter()
-    programs: set[tuple[str, str | None]] = set()
-    per_problem: Counter[str] = Counter()
-    for candidate in sorted(candidates, key=lambda c: (len(c.history), _random_key(c, rules.seed))):
+    sieve = Sieve(rules.per_problem)
+    for candidate in sorted(candidates, key=lambda c: (len(c.history), random_key(c, rules.seed))):
         name = candidate.sample.problem_id
         if candidate.verdict.outcome is Outcome.JUDGE_ERROR:
             dropped[Dropped.NOT_JUDGED] += 1
@@ -178,32 +203,32 @@ def select(candidates: Iterable[TrainingCandidate], program: Program, rules: Rul
             dropped[Dropped.NOT_GOOD_ENOUGH] += 1
         elif not _ended(candidate):
             dropped[Dropped.CUT_OFF] += 1
+        elif not fits(candidate):
+            dropped[Dropped.TOO_LONG] += 1
         elif name in solved:
             dropped[Dropped.SOLVED] += 1
-        elif (key := (name, program(candidate))) in programs:
-            dropped[Dropped.REPEATED] += 1
+        elif (reason := sieve.drops(name, program(candidate))) is not None:
+            dropped[reason] += 1
         else:
-            programs.add(key)
-            per_problem[name] += 1
-            if per_problem[name] > rules.per_problem:
-                dropped[Dropped.OVER_CAP] += 1
-            else:
-                kept.append(candidate)
-    kept.sort(key=lambda c: _random_key(c, rules.seed))
+            kept.append(candidate)
+    kept.sort(key=lambda c: random_key(c, rules.seed))
     return TrainingSelection(tuple(kept), {reason: dropped[reason] for reason in Dropped if dropped[reason]})
 
 
-def select_randomly(candidates: Iterable[TrainingCandidate], count: int, seed: int) -> TrainingSelection:
+def select_randomly(
+    candidates: Iterable[TrainingCandidate], count: int, seed: int, fits: Fits = _always
+) -> TrainingSelection:
     """Select `count` random samples, whatever their verdicts, to train the control model (the sham).
 
-    If training on these also brings a gain, that gain does not come from the verifier. Samples that were cut off are
-    dropped as in `select`, because no verifier is needed to notice them.
+    If training on these also brings a gain, that gain does not come from the verifier. Samples that were cut off or
+    do not fit are dropped as in `select`, because no verifier is needed to notice them.
     """
     candidates = list(candidates)
-    ended = sorted(filter(_ended, candidates), key=lambda c: _random_key(c, seed))
-    cut_off = len(candidates) - len(ended)
-    dropped = {Dropped.CUT_OFF: cut_off} if cut_off else {}
-    return TrainingSelection(tuple(ended[:count]), {**dropped, Dropped.OVER_CAP: max(0, len(ended) - count)})
+    ended = sorted(filter(_ended, candidates), key=lambda c: random_key(c, seed))
+    usable = list(filter(fits, ended))
+    unusable = {Dropped.CUT_OFF: len(candidates) - len(ended), Dropped.TOO_LONG: len(ended) - len(usable)}
+    dropped = {reason: number for reason, number in unusable.items() if number}
+    return TrainingSelection(tuple(usable[:count]), {**dropped, Dropped.OVER_CAP: max(0, len(usable) - count)})
 
 
 def _ended(candidate: TrainingCandidate) -> bool:
@@ -234,7 +259,7 @@ def _solved(candidates: Sequence[TrainingCandidate], share: float) -> set[str]:
     return {name for name, count in tried.items() if passed[name] > share * count}
 
 
-def _random_key(candidate: TrainingCandidate, seed: int) -> bytes:
+def random_key(candidate: TrainingCandidate, seed: int) -> bytes:
     """A random sort key that depends only on the sample and the seed, not on the order in a file."""
     sample, later = candidate.sample, "+" * len(candidate.history)
     return hashlib.sha256(f"{seed}\0{sample.problem_id}\0{candidate.cycle}\0{sample.index}{later}".encode()).digest()
