@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from halo_forge.exporting.spec import DataExport
     from halo_forge.from_repo.spec import RepositorySet
     from halo_forge.judge import Judge
+    from halo_forge.plan import DryRun
     from halo_forge.raft.result import TrainingResult
     from halo_forge.result import Result
     from halo_forge.workspace import Workspace
@@ -39,6 +40,7 @@ __all__ = [
     "Comparison",
     "DataExport",
     "Decision",
+    "DryRun",
     "HaloForgeError",
     "Judge",
     "Leaderboard",
@@ -63,6 +65,7 @@ _MODULES = {
     "Comparison": "comparison",
     "DataExport": "exporting.spec",
     "Decision": "comparison.decision",
+    "DryRun": "plan",
     "HaloForgeError": "errors",
     "Judge": "judge",
     "Leaderboard": "comparison",

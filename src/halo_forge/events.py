@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
+from halo_forge.plan import DryRun
 from halo_forge.result import Result
 from halo_forge.types import Estimate, Outcome
 
@@ -19,6 +20,13 @@ class Note:
 
     text: str
     alarming: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Planned:
+    """The work that is about to start."""
+
+    plan: DryRun
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +106,7 @@ class Finished:
     result: Result
 
 
-Event = Note | Phase | Counted | Waiting | Progress | Done | Finished
+Event = Note | Planned | Phase | Counted | Waiting | Progress | Done | Finished
 Listener = Callable[[Event], None]
 """Receives the events of a run. It is called from several threads."""
 
@@ -111,3 +119,12 @@ def waiting(listener: Listener, title: str, total_bytes: int | None = None) -> I
         yield
     finally:
         listener(Done())
+
+
+def without_plans(listener: Listener) -> Listener:
+    """A listener for the single runs of a command that has shown the plan of all of them."""
+    return lambda event: None if isinstance(event, Planned) else listener(event)
+
+
+def ignore(event: Event) -> None:
+    """A listener for a check, whose notes the run itself gives again."""

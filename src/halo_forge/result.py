@@ -11,11 +11,13 @@ here. To add a key, add a field here.
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, computed_field, model_validator
+from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, computed_field, model_validator
 from pydantic_core import PydanticCustomError
 
+from halo_forge._util.privacy import without_home
 from halo_forge.problems.fields import Label
 from halo_forge.types import Caveat, Estimate, Feedback, JSONObject
 
@@ -313,6 +315,10 @@ class CommonFailure(_ResultModel):
     """what may help"""
 
 
+def _caveats_without_home(caveats: tuple[Caveat, ...]) -> tuple[Caveat, ...]:
+    return tuple(replace(one, what=without_home(one.what), advice=without_home(one.advice)) for one in caveats)
+
+
 class Result(_ResultModel):
     """halo-forge's result file. Rates are fractions from 0 to 1; null means undefined or not measured."""
 
@@ -361,14 +367,14 @@ class Result(_ResultModel):
     """number of Python samples that failed because a module is not installed, by its name"""
     answered_by: dict[str, Count] = {}
     """number of samples by the model that a server's replies name"""
-    caveats: tuple[Caveat, ...] = ()
+    caveats: Annotated[tuple[Caveat, ...], AfterValidator(_caveats_without_home)] = ()
     """reasons why the score may not reflect the model's skill; empty for a clean run"""
-    warnings: tuple[str, ...] = ()
+    warnings: Annotated[tuple[str, ...], AfterValidator(without_home)] = ()
     """each caveat as a sentence"""
     judged_by: str | None = None
     """tests, compile (no problem has tests), or mixed"""
     problems: dict[Label, ProblemCount] | None = None
-    run: JSONObject = {}
+    run: Annotated[JSONObject, AfterValidator(without_home)] = {}
     """settings and versions: docs/reference/results.md"""
 
     path: Annotated[str, Field(exclude=True)] = ""

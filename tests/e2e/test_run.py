@@ -98,7 +98,7 @@ def test_default_k_above_the_samples_is_null(ready: CommandLine) -> None:
     answer = ready(*RUN, "--samples", "3", "--output", "x.json")
     assert answer.status == 0
     assert ready.json("x.json")["pass_at_k"] == {"1": pytest.approx(1 / 3), "5": None, "10": None}
-    assert "needs 5 samples a problem" in answer.out
+    assert "pass@5 " not in answer.out
 
 
 def test_json_goes_to_standard_output_alone(ready: CommandLine) -> None:

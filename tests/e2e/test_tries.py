@@ -283,11 +283,17 @@ def test_the_rate_after_tries_is_compared_and_gated(two: CommandLine) -> None:
     assert "the later tries had different feedback" in two(*compare).out
 
 
-def test_a_suite_and_a_decision_go_by_the_rate_after_tries(two: CommandLine) -> None:
+def test_a_suite_ranks_like_compare_and_a_decision_goes_by_the_rate_after_tries(two: CommandLine) -> None:
     models = ("scripted:stubborn.jsonl", "scripted:docile.jsonl")
     suite = f'tries = 2\nsamples = 1\nmodels = {list(models)}\nbenchmarks = ["problems.jsonl"]\n'
     (two.directory / "suite.toml").write_text(suite)
-    assert "docile is the best at pass after 2 tries" in two("benchmark", "suite", "suite.toml").out
+    of_suite = two("benchmark", "suite", "suite.toml").out
+    assert "at pass@1" in of_suite.strip().splitlines()[0]
+    assert "they scored the same at pass@1" in two("benchmark", "compare", "results/suite").out
+    assert "pass after 2 tries" in of_suite
+    assert (
+        "docile is better than stubborn: +100.0 pts at pass after 2 tries" in two.shell(of_suite.splitlines()[-1]).out
+    )
     decide = ("benchmark", "decide", "-m", models[0], "-m", models[1], "-p", "problems.jsonl", "--max-samples", "1")
     assert "docile is better than stubborn: +100.0 pts at pass after 2 tries" in two(*decide, "--tries", "2").out
 

@@ -11,7 +11,7 @@ import secrets
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, overload
 
 from halo_forge.api.signatures import (
     Contender,
@@ -33,6 +33,7 @@ from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.exporting.spec import DataExport, ExportSettings, ExportSpec
 from halo_forge.from_repo.spec import FromRepoSettings, FromRepoSpec, RepositorySet
 from halo_forge.models.function import ModelFunction
+from halo_forge.plan import DryRun
 from halo_forge.raft.result import TrainingResult
 from halo_forge.raft.spec import FullSettings, FullSpec, RaftSettings, RaftSpec, SftSettings, SftSpec
 from halo_forge.report.notebook import open_display
@@ -51,7 +52,9 @@ _SAME_CALL = "make the same call"
 
 
 @like_run(RunSettings)
-def run(model: PathLike | ModelFunction, prompts: Prompts, **settings: Any) -> Result:
+def run(
+    model: PathLike | ModelFunction, prompts: Prompts, *, dry_run: bool = False, **settings: Any
+) -> Result | DryRun:
     """Measure a model: sample programs, judge them, and write the result. A run that was started before is resumed.
 
     The keywords are the options of ``halo-forge benchmark run``, with ``_`` for ``-``.
@@ -60,6 +63,7 @@ def run(model: PathLike | ModelFunction, prompts: Prompts, **settings: Any) -> R
         model: what ``--model`` takes, or a function from chat messages to a text. The function is called in this
             thread. Its run can only be resumed if `model_name` names it.
         prompts: the name or the file of a problem set, or its problems as dicts.
+        dry_run: only check the run, and return its plan (docs/reference/dry-run.md).
 
     Returns:
         the result. If generating or judging failed on the way, its `missing` or `unscored` is above 0.
@@ -73,6 +77,12 @@ def run(model: PathLike | ModelFunction, prompts: Prompts, **settings: Any) -> R
         name = getattr(model, "__name__", type(model).__name__).strip("<>")
         settings["model_name"] = f"{name}-{secrets.token_hex(3)}"
         again = f"make the call with model_name={settings['model_name']!r}"
+    if dry_run:
+        unsent = str if callable(model) else model  # a dry run calls no function, and not every one can be pickled
+        plan: DryRun = _call(
+            "halo_forge.runs.dry_run:dry_run", RunSpec, {"model": unsent, "prompts": prompts, **settings}
+        )
+        return plan
     return _execute(again, model=model, prompts=prompts, **settings)
 
 
@@ -128,23 +138,27 @@ def compare(
 
 
 @like_decide(DecideSettings)
-def decide(baseline: Contender, candidate: Contender, prompts: Prompts, **settings: Any) -> Decision:
+def decide(
+    baseline: Contender, candidate: Contender, prompts: Prompts, *, dry_run: bool = False, **settings: Any
+) -> Decision | DryRun:
     """Sample two models only until their difference is settled, as ``halo-forge benchmark decide`` does.
 
     The keywords are its options. Each model is what `run` takes; one of them may be a result or its file. Functions
-    can only be resumed if `model_name` names both models.
+    can only be resumed if `model_name` names both models. With `dry_run`, it only returns the plan.
 
     Raises:
         UserError: a mistake in the arguments or their files.
         HaloForgeError: too many samples are missing for a decision. The others are kept.
     """
-    from halo_forge.experiments.decide import decide as decided  # imports numpy and scipy
+    from halo_forge.experiments import decide as deciding  # imports numpy and scipy
 
     with _errors_about_keywords(), _listening() as listener:
         checked = DecideSettings(**{name: value for name, value in settings.items() if value is not None})
-        return decided([baseline, candidate], prompts, checked, listener, threading.Event())
+        function = deciding.plan_decision if dry_run else deciding.decide
+        return function([baseline, candidate], prompts, checked, listener, threading.Event())
 
 
+@overload
 def suite(
     file: PathLike | Mapping[str, Any],
     *,
@@ -152,37 +166,64 @@ def suite(
     html: PathLike | None = None,
     fresh: bool = False,
     rejudge: bool = False,
-) -> SuiteResult:
+    dry_run: Literal[False] = False,
+) -> SuiteResult: ...
+@overload
+def suite(
+    file: PathLike | Mapping[str, Any],
+    *,
+    output: PathLike | None = None,
+    html: PathLike | None = None,
+    fresh: bool = False,
+    rejudge: bool = False,
+    dry_run: Literal[True],
+) -> DryRun: ...
+def suite(
+    file: PathLike | Mapping[str, Any],
+    *,
+    output: PathLike | None = None,
+    html: PathLike | None = None,
+    fresh: bool = False,
+    rejudge: bool = False,
+    dry_run: bool = False,
+) -> SuiteResult | DryRun:
     """Measure several models on several benchmarks, as ``halo-forge benchmark suite`` does (docs/reference/suites.md).
 
     Args:
         file: a TOML file, or a dict with the same keys.
         output: the folder of the results.
+        dry_run: only check the suite, and return its plan.
 
     Raises:
         UserError: a mistake in the suite; nothing was run.
     """
-    from halo_forge.experiments.suite import run_suite
+    from halo_forge.experiments.suite import plan_suite, run_suite
     from halo_forge.experiments.suite_file import read_suite
 
     with _errors_about_keywords(), _listening() as listener:
         read = read_suite(file).with_outputs(output, html)
-        return run_suite(read, listener, threading.Event(), fresh=fresh, rejudge=rejudge)
+        function = plan_suite if dry_run else run_suite
+        return function(read, listener, threading.Event(), fresh=fresh, rejudge=rejudge)
 
 
 @like_full(FullSettings)
-def full(model: PathLike, prompts: PathLike = "demo", **settings: Any) -> TrainingResult:
+def full(
+    model: PathLike, prompts: PathLike = "demo", *, dry_run: bool = False, **settings: Any
+) -> TrainingResult | DryRun:
     """Measure a model, train it with RAFT, and measure it again. A run that was started before is resumed.
 
-    The keywords are the options of ``halo-forge benchmark full``; ``--continue`` is `continue_training`.
+    The keywords are the options of ``halo-forge benchmark full``; ``--continue`` is `continue_training`. With
+    `dry_run`, it only returns the plan.
 
     Raises:
         UserError: a mistake in the arguments or their files.
         HaloForgeError: sampling or training failed. Finished work is kept.
     """
     fields = {"model": model, "prompts": prompts, **settings}
-    trained: TrainingResult = _call("halo_forge.raft.execute:execute", FullSpec, fields)
-    return trained
+    done: TrainingResult | DryRun = _call(
+        f"halo_forge.raft.execute:{'dry_run' if dry_run else 'execute'}", FullSpec, fields
+    )
+    return done
 
 
 @like_raft(RaftSettings)

@@ -8,12 +8,13 @@ from __future__ import annotations
 import inspect
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, get_args
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypeVar, get_args, overload
 
 from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE
 from halo_forge.exporting.spec import DataExport
 from halo_forge.from_repo.spec import NOT_FOR_FROM_REPO, RepositorySet
 from halo_forge.models.function import ModelFunction
+from halo_forge.plan import DryRun
 from halo_forge.raft.result import TrainingResult
 from halo_forge.raft.spec import NOT_FOR_RAFT
 from halo_forge.result import Result
@@ -31,6 +32,11 @@ _Keywords = ParamSpec("_Keywords")
 
 
 class _RunFunction(Protocol[_Keywords]):
+    @overload
+    def __call__(
+        self, model: PathLike | ModelFunction, prompts: Prompts, *, dry_run: Literal[True], **settings: Any
+    ) -> DryRun: ...
+    @overload
     def __call__(
         self, model: PathLike | ModelFunction, prompts: Prompts, *_: _Keywords.args, **settings: _Keywords.kwargs
     ) -> Result: ...
@@ -43,6 +49,11 @@ class _ScoreFunction(Protocol[_Keywords]):
 
 
 class _DecideFunction(Protocol[_Keywords]):
+    @overload
+    def __call__(
+        self, baseline: Contender, candidate: Contender, prompts: Prompts, *, dry_run: Literal[True], **settings: Any
+    ) -> DryRun: ...
+    @overload
     def __call__(
         self,
         baseline: Contender,
@@ -54,6 +65,11 @@ class _DecideFunction(Protocol[_Keywords]):
 
 
 class _FullFunction(Protocol[_Keywords]):
+    @overload
+    def __call__(
+        self, model: PathLike, prompts: PathLike = "demo", *, dry_run: Literal[True], **settings: Any
+    ) -> DryRun: ...
+    @overload
     def __call__(
         self, model: PathLike, prompts: PathLike = "demo", *_: _Keywords.args, **settings: _Keywords.kwargs
     ) -> TrainingResult: ...
@@ -81,7 +97,7 @@ class _ExportFunction(Protocol[_Keywords]):
     ) -> DataExport: ...
 
 
-def like_run(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Result]], _RunFunction[_Keywords]]:
+def like_run(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Any]], _RunFunction[_Keywords]]:
     """A decorator that declares the fields of `settings` as the keywords of `run`, for type checkers and editors."""
     return lambda function: _with_keywords(function, settings)
 
@@ -93,14 +109,14 @@ def like_score(settings: Callable[_Keywords, object]) -> Callable[[Callable[...,
 
 def like_decide(
     settings: Callable[_Keywords, object],
-) -> Callable[[Callable[..., Decision]], _DecideFunction[_Keywords]]:
+) -> Callable[[Callable[..., Any]], _DecideFunction[_Keywords]]:
     """A decorator that declares the fields of `settings` as the keywords of `decide`."""
     return lambda function: _with_keywords(function, settings, NOT_FOR_DECIDE)
 
 
 def like_full(
     settings: Callable[_Keywords, object],
-) -> Callable[[Callable[..., TrainingResult]], _FullFunction[_Keywords]]:
+) -> Callable[[Callable[..., Any]], _FullFunction[_Keywords]]:
     """A decorator that declares the fields of `settings` as the keywords of `full`."""
     return lambda function: _with_keywords(function, settings, NOT_FOR_RAFT)
 

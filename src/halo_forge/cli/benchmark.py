@@ -8,6 +8,7 @@ from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands import given
+from halo_forge.cli.planning import print_plan
 from halo_forge.cli.terminal import again, err, out, program, stoppable
 from halo_forge.cli.verbs.benchmark import MergeOptions, RunOptions, ScoreOptions
 from halo_forge.errors import JudgedDifferently
@@ -15,6 +16,7 @@ from halo_forge.experiments.suite_file import read_suite
 from halo_forge.report.progress import Display
 from halo_forge.report.terminal import next_steps, render
 from halo_forge.result import Result
+from halo_forge.runs.dry_run import dry_run
 from halo_forge.runs.execute import execute
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
@@ -26,8 +28,11 @@ def run_benchmark(options: RunOptions) -> int:
     if options.config is not None:
         typed = {name: value for name, value in settings.items() if _is_typed(name, options)}
         settings = read_suite(options.config).one_run(typed)
+    spec = RunSpec(**settings)
     try:
-        return _execute(RunSpec(**settings), as_json=options.as_json)
+        if options.dry_run:
+            return print_plan(partial(dry_run, spec), as_json=options.as_json or spec.output == "-")
+        return _execute(spec, as_json=options.as_json)
     except JudgedDifferently as error:
         raise JudgedDifferently(f"{error}: {again({'--rejudge': None})}") from None
 
@@ -54,7 +59,9 @@ def merge_results(options: MergeOptions) -> int:
 
 
 def _execute(spec: RunSpec, *, as_json: bool) -> int:
-    show = partial(_show, as_json=as_json or spec.output == "-", has_page=spec.html is not None)
+    show = partial(
+        _show, as_json=as_json or spec.output == "-", has_page=spec.html is not None, has_own_ks=spec.k is not None
+    )
     with stoppable() as cancel, Display(err(), show) as display:
         return _status(execute(spec, display, cancel))
 
@@ -63,13 +70,13 @@ def _status(result: Result) -> int:
     return NOT_DONE if result.all_missing or result.all_unscored else 0
 
 
-def _show(result: Result, *, as_json: bool, has_page: bool) -> None:
+def _show(result: Result, *, as_json: bool, has_page: bool, has_own_ks: bool = False) -> None:
     console = out()
     if as_json:
         console.file.write(json.dumps(result.model_dump(mode="json"), indent=2) + "\n")
         console = err()
     console.print()
-    console.print(render(result))
+    console.print(render(result, has_own_ks=has_own_ks))
     console.print()
     console.print(f"result   {result.path}", soft_wrap=True)
     console.print(f"samples  {RunFiles.of(Path(result.path)).samples}", soft_wrap=True)

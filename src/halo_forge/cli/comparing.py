@@ -8,6 +8,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+from halo_forge._util.privacy import without_home
 from halo_forge.cli.reporting import files_of, write_reports
 from halo_forge.cli.terminal import err, note, out
 from halo_forge.cli.verbs.benchmark import CompareOptions
@@ -77,7 +78,7 @@ def _checked_output(output: Path, results: Sequence[Result]) -> Path:
 def _as_text(comparison: Comparison | Leaderboard, output_format: str) -> str:
     formats = leaderboard_formats if isinstance(comparison, Leaderboard) else comparison_formats
     written = getattr(formats, f"to_{output_format}")(comparison)
-    return written if isinstance(written, str) else encode_document(written).decode()
+    return without_home(written) if isinstance(written, str) else encode_document(written).decode()
 
 
 def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -> None:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import shlex
+from functools import partial
 from pathlib import Path
 
 from halo_forge.cli.commands import given
+from halo_forge.cli.planning import print_plan
 from halo_forge.cli.terminal import err, out, print_json, program, stoppable
 from halo_forge.cli.verbs.decide import DecideOptions
-from halo_forge.experiments.decide import DECISION_FILE, decide
+from halo_forge.experiments.decide import DECISION_FILE, decide, plan_decision
 from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.report.decision_text import render, to_json
 from halo_forge.report.progress import Display
@@ -17,6 +19,8 @@ from halo_forge.report.progress import Display
 def decide_between(options: DecideOptions) -> int:
     """Run `benchmark decide`, and return its exit status."""
     settings = DecideSettings(**given(options, DecideSettings.model_fields))
+    if options.dry_run:
+        return print_plan(partial(plan_decision, options.model, options.prompts, settings), as_json=options.as_json)
     with stoppable() as cancel, Display(err()) as display:
         decision = decide(options.model, options.prompts, settings, display, cancel)
     console = print_json(to_json(decision)) if options.as_json else out()

@@ -11,8 +11,11 @@ from halo_forge.errors import pluralise
 from halo_forge.from_repo.build import make_set
 from halo_forge.from_repo.folder import LEFT_OUT_FILE
 from halo_forge.from_repo.spec import FromRepoSpec, RepositorySet
+from halo_forge.models.base import SamplingSettings
+from halo_forge.problems import load_problems
 from halo_forge.report.progress import Display
 from halo_forge.report.terminal import plain_table
+from halo_forge.runs.planning import estimated_tokens, suitable_max_tokens
 
 
 def from_repo(options: FromRepoOptions) -> int:
@@ -32,8 +35,19 @@ def from_repo(options: FromRepoOptions) -> int:
     if marked:
         out().print(f"{marked:>5} in one process, where a pass can be forged: marked, and not trained on")
     name = str(made.path) if "/" in str(made.path) else f"./{made.path}"  # a bare one may be a built-in set's
-    out().print(f"\nnext     {program()} benchmark run --model MODEL --prompts {shlex.quote(name)}", soft_wrap=True)
+    _suggest_run(name)
     return 0
+
+
+def _suggest_run(name: str) -> None:
+    """Print a command whose token limit has room for the longest original, and the context that it needs."""
+    problems = load_problems(name).problems
+    original = max(estimated_tokens(problem.solution or "") for problem in problems)
+    prompt = max(estimated_tokens(problem.prompt) for problem in problems)
+    limit = max(SamplingSettings().max_tokens, suitable_max_tokens(original))
+    sizes = f"the longest original has about {original:,} tokens; a server needs a context of about {prompt + limit:,}"
+    command = f"{program()} benchmark run --model MODEL --prompts {shlex.quote(name)} --max-tokens {limit}"
+    out().print(f"{sizes}\n\nnext     {command}", soft_wrap=True)
 
 
 def _show_left_out(made: RepositorySet) -> None:

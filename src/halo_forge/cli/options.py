@@ -76,6 +76,10 @@ Cluster = Annotated[
     ),
 ]
 Fresh = Annotated[bool, Option("--fresh", help="Start over. The stored run is renamed, not deleted.")]
+DryRun = Annotated[
+    bool,
+    Option("--dry-run", help="Check everything and print the plan: samples, tokens, cost, precision. Run nothing."),
+]
 Rejudge = Annotated[bool, Option("--rejudge", help="Judge all stored samples again, without generating them again.")]
 HardwareMetrics = Annotated[
     bool,

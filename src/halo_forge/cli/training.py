@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from halo_forge.cli.commands import given
+from halo_forge.cli.planning import print_plan
 from halo_forge.cli.terminal import err, out, print_json, stoppable
 from halo_forge.cli.verbs.training import FullOptions, RaftOptions, SftOptions
 from halo_forge.raft import sft
-from halo_forge.raft.execute import execute
+from halo_forge.raft.execute import dry_run, execute
 from halo_forge.raft.spec import FullSpec, RaftSpec, SftSpec
 from halo_forge.report.progress import Display
 from halo_forge.report.raft_text import render
@@ -16,6 +19,9 @@ def run_raft(options: RaftOptions) -> None:
     """Run `benchmark full` or `raft train`."""
     spec_type = FullSpec if isinstance(options, FullOptions) else RaftSpec
     spec = spec_type(**given(options, spec_type.model_fields))
+    if isinstance(options, FullOptions) and options.dry_run:
+        print_plan(partial(dry_run, spec), as_json=options.as_json)
+        return
     with stoppable() as cancel, Display(err()) as display:
         trained = execute(spec, display, cancel)
     console = print_json(trained.summary) if options.as_json else out()

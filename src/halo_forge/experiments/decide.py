@@ -13,7 +13,7 @@ import hashlib
 import os
 import threading
 from collections.abc import Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
@@ -22,17 +22,20 @@ from halo_forge.comparison.checks import common_problems, obstacles
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.looks import Evidence, Look, Question, can_settle, examine, fewest_problems, plan_looks
 from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise, quote_path
-from halo_forge.events import Listener, Note
+from halo_forge.events import Listener, Note, Planned, without_plans
+from halo_forge.experiments.check import Request, check_in_child
 from halo_forge.experiments.contenders import Sampled, Stored
 from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.models.registry import find_model
+from halo_forge.plan import DryRun
 from halo_forge.report.comparison_text import format_points
 from halo_forge.report.decision_text import to_json
 from halo_forge.result import Result
 from halo_forge.results import load_results
 from halo_forge.results.tries import AfterTries
+from halo_forge.runs.dry_run import unopened_plan
 from halo_forge.runs.fields import path_or_rows
-from halo_forge.runs.inputs import choose_problems, fetched
+from halo_forge.runs.inputs import choose_problems, fetched, id_file
 from halo_forge.runs.outputs import checked_page, safe_name, write_file
 from halo_forge.runs.publish import write_comparison_page
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
@@ -58,10 +61,11 @@ def decide(
         Cancelled: `cancel` was set.
     """
     question = Question.of(settings.require, settings.margin)
-    sides, ids, folder = _prepare(models, prompts, settings, listener, cancel)
-    page = checked_page(None if settings.html is None else str(settings.html), [folder / DECISION_FILE], folder.name)
+    sides, ids, folder = _prepare(models, prompts, settings, listener, cancel, dry_run=False)
+    page = _checked_page(settings, folder)
     planned = plan_looks(len(ids), _max_samples(sides, settings, listener))
     _check_enough_problems(question, planned[-1], listener)
+    listener(Planned(_plan(sides, ids, planned, listener, cancel, dry_run=False)))
     made: list[Evidence] = []
     for number, look in enumerate(planned, 1):
         size = f"{pluralise(look.problems, 'problem')}, {pluralise(look.samples, 'sample')} each"
@@ -90,8 +94,52 @@ def decide(
     return decision
 
 
-def _prepare(
+def plan_decision(
     models: Sequence[Any], prompts: Any, settings: DecideSettings, listener: Listener, cancel: threading.Event
+) -> DryRun:
+    """The dry run of `decide`: the plan of its last look, which it reaches unless it stops early."""
+    question = Question.of(settings.require, settings.margin)
+    sides, ids, folder = _prepare(models, prompts, settings, listener, cancel, dry_run=True)
+    _checked_page(settings, folder)
+    planned = plan_looks(len(ids), _max_samples(sides, settings, listener))
+    _check_enough_problems(question, planned[-1], listener)
+    return _plan(sides, ids, planned, listener, cancel, dry_run=True)
+
+
+def _checked_page(settings: DecideSettings, folder: Path) -> Path | None:
+    return checked_page(None if settings.html is None else str(settings.html), [folder / DECISION_FILE], folder.name)
+
+
+def _plan(
+    sides: Sequence[Contender],
+    ids: Sequence[str],
+    looks: Sequence[Look],
+    listener: Listener,
+    cancel: threading.Event,
+    *,
+    dry_run: bool,
+) -> DryRun:
+    first, last = looks[0], looks[-1]
+    with id_file(ids) as only:
+        of_last_look = {"only": only, "samples": last.samples}
+        specs = {side.name: RunSpec(**side.spec.given() | of_last_look) for side in sides if isinstance(side, Sampled)}
+        if not dry_run:
+            return unopened_plan(specs, last.alpha, cancel)
+        plan = check_in_child(Request(specs, last.alpha, dry_run), listener, cancel).plan
+    if len(looks) == 1:
+        return plan
+    size = f"{pluralise(first.problems, 'problem')} with 1 sample each"
+    return replace(plan, notes=(f"this is the last of {len(looks)} looks; it may stop after the first, at {size}",))
+
+
+def _prepare(
+    models: Sequence[Any],
+    prompts: Any,
+    settings: DecideSettings,
+    listener: Listener,
+    cancel: threading.Event,
+    *,
+    dry_run: bool,
 ) -> tuple[list[Contender], list[str], Path]:
     """Validate the inputs of ``benchmark decide`` before anything is sampled.
 
@@ -105,7 +153,7 @@ def _prepare(
     if spec is None:
         raise UserError("both models are results, so nothing is left to sample; compare them with benchmark compare")
     problem_set = choose_problems(spec).problems
-    names = _names(given, settings.model_name, listener, cancel)
+    names = _names(given, settings.model_name, listener, cancel, dry_run=dry_run)
     folder = _folder(settings.output, safe_name("decide", names[0], "vs", names[1], problem_set.name))
     seed = 0 if settings.seed is None else settings.seed
     problems = [problem for problem in problem_set.problems if problem.fault is None]
@@ -119,7 +167,7 @@ def _prepare(
         else:
             named = {"model_name": name} if settings.model_name or callable(one.model) else {}
             run = RunSpec(**one.given() | named, output=output)
-            sides.append(Sampled(name, run, listener, cancel, _earlier_runs(name, problem_set.name)))
+            sides.append(Sampled(name, run, without_plans(listener), cancel, _earlier_runs(name, problem_set.name)))
     if not problems:
         raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")
     if left := len(problem_set.problems) - len(problems):
@@ -141,7 +189,12 @@ def _stored_result(model: Any) -> Result | None:
 
 
 def _names(
-    given: Sequence[Result | RunSpec], chosen: Sequence[str], listener: Listener, cancel: threading.Event
+    given: Sequence[Result | RunSpec],
+    chosen: Sequence[str],
+    listener: Listener,
+    cancel: threading.Event,
+    *,
+    dry_run: bool,
 ) -> list[str]:
     """Distinct names for the two models that are safe as file names, based on the user's `chosen` names if given."""
 
@@ -150,7 +203,8 @@ def _names(
             return one.name or "baseline"
         if callable(one.model):  # nothing shows that it is the function of an earlier call
             return f"{getattr(one.model, '__name__', 'function').strip('<>')}-{os.urandom(3).hex()}"
-        return fetched(find_model(str(one.model), one.engine), listener, cancel).name
+        source = find_model(str(one.model), one.engine)
+        return (source if dry_run else fetched(source, listener, cancel)).name
 
     found = [name_of(one) for one in given]  # also if they are chosen, because it finds a wrong --model
     if found[0] == found[1] and _at_server(given[0]) != _at_server(given[1]):

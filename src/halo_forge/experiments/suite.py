@@ -9,19 +9,23 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import math
 import threading
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.comparison import Leaderboard, leaderboard
+from halo_forge.comparison.precision import ALPHA
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ResultFileError, SuiteFailed, pluralise
-from halo_forge.events import Event, Finished, Listener, Note, waiting
+from halo_forge.events import Event, Finished, Listener, Note, Planned, waiting, without_plans
+from halo_forge.experiments.check import Checked, Request, check_in_child
 from halo_forge.experiments.suite_file import Suite, within
 from halo_forge.models.function import ModelFunction
+from halo_forge.plan import DryRun
 from halo_forge.result import Result
 from halo_forge.results import load_results
-from halo_forge.runs.child import call_in_child, execute_in_child
+from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.outputs import checked_page, write_file
 from halo_forge.runs.publish import write_comparison_page
@@ -62,18 +66,19 @@ def run_suite(
     specs = suite.specs(fresh=fresh, rejudge=rejudge)
     page = checked_page(suite.shared.get("html"), (), suite.folder.name)
     titles = {cell: " on ".join(cell) for cell in specs}
-    with waiting(listener, f"checking {len(specs)} runs"), within(suite.origin):
-        inputs = _check_in_child({titles[cell]: spec for cell, spec in specs.items()}, listener, cancel)
+    checked = _check(suite, specs, listener, cancel, dry_run=False)
+    if checked.plan.completion_tokens != 0:
+        listener(Planned(checked.plan))
     complete = _CompleteCells(suite.folder / _COMPLETE)
     results, failures = {}, {}
     for number, (cell, spec) in enumerate(specs.items(), 1):
-        title, digest = f"[{number}/{len(specs)}] {titles[cell]}", inputs[titles[cell]]
+        title, digest = f"[{number}/{len(specs)}] {titles[cell]}", checked.digests[titles[cell]]
         if not (fresh or rejudge or spec.track) and (known := complete.result(spec, digest)) is not None:
             listener(Note(f"{title}: complete"))
             results[cell] = known
             continue
         listener(Note(title))
-        result, failure = _run_cell(spec, listener, cancel)
+        result, failure = _run_cell(spec, without_plans(listener), cancel)
         if result is not None:
             results[cell] = result
         if failure is None:
@@ -89,6 +94,28 @@ def run_suite(
     if page is not None:
         write_comparison_page(page, table, listener)
     return SuiteResult(table, results, failures)
+
+
+def plan_suite(
+    suite: Suite, listener: Listener, cancel: threading.Event, *, fresh: bool = False, rejudge: bool = False
+) -> DryRun:
+    """The dry run of `run_suite`. Raises `UserError` if a cell has a mistake."""
+    checked_page(suite.shared.get("html"), (), suite.folder.name)
+    return _check(suite, suite.specs(fresh=fresh, rejudge=rejudge), listener, cancel, dry_run=True).plan
+
+
+def _check(
+    suite: Suite,
+    specs: Mapping[tuple[str, str], RunSpec],
+    listener: Listener,
+    cancel: threading.Event,
+    *,
+    dry_run: bool,
+) -> Checked:
+    pairs = max(1, math.comb(len({model for model, _ in specs}), 2))
+    titled = {" on ".join(cell): spec for cell, spec in specs.items()}
+    with waiting(listener, f"checking {len(specs)} runs"), within(suite.origin):
+        return check_in_child(Request(titled, ALPHA / pairs, dry_run), listener, cancel)  # Holm's strictest level
 
 
 def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tuple[Result | None, str | None]:
@@ -129,14 +156,12 @@ def _with_engine_errors(function: ModelFunction) -> ModelFunction:
 def _table(results: Mapping[tuple[str, str], Result], specs: list[RunSpec]) -> Leaderboard:
     """Build a suite's leaderboard, with the k values and metrics requested for all its runs, or else with pass@1.
 
-    If the user asked for neither and all runs have several tries, they are ranked by the pass rate after those tries.
+    As in ``benchmark compare``, the first try decides the ranking, and the rate after all tries is a further table.
     """
     ks = [k for k in specs[0].k or () if all(result.pass_at_k.get(k) is not None for result in results.values())]
     metrics = parse_metrics([name for name in specs[0].metrics if all(name in spec.metrics for spec in specs)])
     # The cells were made to be comparable. If they are not, because a problem went unjudged, the table says so.
-    known = [{n for n, rate in result.pass_after_tries.items() if rate is not None} for result in results.values()]
-    tries = 1 if ks or metrics else max(set.intersection(*known), default=1)
-    return leaderboard(results, ks=ks or (1,), metrics=metrics, force=True, tries=tries)
+    return leaderboard(results, ks=ks or (1,), metrics=metrics, force=True)
 
 
 class _CompleteCells:
@@ -166,13 +191,3 @@ class _CompleteCells:
     @staticmethod
     def _digest(spec: RunSpec, inputs: str) -> str:
         return hashlib.sha256(inputs.encode() + Path(str(spec.output)).read_bytes()).hexdigest()
-
-
-def _check_in_child(specs: Mapping[str, RunSpec], listener: Listener, cancel: threading.Event) -> dict[str, str]:
-    """Run `halo_forge.experiments.check.check` in a child process, because it opens a sandbox."""
-    sent = dict(specs)
-    for title, spec in specs.items():
-        if callable(spec.model):  # the check calls no model function, and not every function can be pickled
-            sent[title] = spec.model_copy(update={"model": str})
-    digests: dict[str, str] = call_in_child("halo_forge.experiments.check:check", sent, listener, cancel)
-    return digests

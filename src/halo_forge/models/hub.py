@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from halo_forge._util.hub_errors import hub_errors
 from halo_forge.errors import ModelError
@@ -48,3 +48,30 @@ def fetch(hub_id: str) -> Path:
             patterns = [*_FILES, *_OLD_FILES]
             path = Path(snapshot_download(hub_id, allow_patterns=patterns, ignore_patterns=_OTHER_FORMATS))
     return path
+
+
+def cache_directory() -> str:
+    """The directory of the hub's cache."""
+    from huggingface_hub.constants import HF_HUB_CACHE
+
+    return str(HF_HUB_CACHE)
+
+
+def missing_bytes(hub_id: str) -> int:
+    """The bytes that `fetch` would download. Without the hub, a model that is in the cache counts as complete."""
+    from huggingface_hub import snapshot_download
+    from huggingface_hub.errors import DryRunError, LocalEntryNotFoundError
+
+    def listed(patterns: list[str], unused: list[str]) -> list[Any]:
+        return list(snapshot_download(hub_id, allow_patterns=patterns, ignore_patterns=unused, dry_run=True))
+
+    with hub_errors(f"model '{hub_id}'", ModelError, "give a directory or a file"):
+        try:
+            files = listed(_FILES, [*_OTHER_FORMATS, *_MISTRALS_FORMAT])
+            if not any(file.filename.endswith(".safetensors") for file in files):
+                files = listed([*_FILES, *_OLD_FILES], _OTHER_FORMATS)
+        except DryRunError as error:
+            if any(model.hub_id == hub_id for model in cached()):
+                return 0
+            raise LocalEntryNotFoundError(str(error)) from error.__cause__  # as a download would fail
+    return sum(file.file_size for file in files if file.will_download)

@@ -75,6 +75,7 @@ class EngineRequest:
     # each sampling setting that the user set explicitly -> its command-line option. An engine may drop any other
     # setting that it cannot apply
     chosen: Mapping[str, str] = field(default_factory=dict)
+    dry_run: bool = False  # whether the engine is only opened to describe it, so that it must not generate or export
 
 
 def _llamacpp(request: EngineRequest) -> Engine:
@@ -108,7 +109,9 @@ def _directory_engine(request: EngineRequest) -> Engine:
     if path is None:
         assert source.hub_id is not None
         path = fetch(source.hub_id)
-    options = {"options": request.options} if engine in _WITH_OPTIONS else {}
+    options: dict[str, object] = {"options": request.options} if engine in _WITH_OPTIONS else {}
+    if engine == "openvino":  # the only one that works on the weights when it is opened
+        options["dry_run"] = request.dry_run
     return engine_class(
         path,
         request.settings,
@@ -143,6 +146,7 @@ def _openai(request: EngineRequest) -> Engine:
             longest_answer=request.longest_answer,
             chosen=request.chosen,
             has_others=bool(further),
+            dry_run=request.dry_run,
         )
 
     return open_several(open_one, (first, *further)) if further else open_one(first)

@@ -324,6 +324,7 @@ class StoredProblem:
 
     Attributes:
         cases_left_out: the number of cases that are not stored; they are the last ones.
+        original: the function as its repository has it, for a problem that was made from one.
     """
 
     id: str
@@ -334,6 +335,7 @@ class StoredProblem:
     tests: str | None = None
     cases: tuple[Case, ...] = ()
     cases_left_out: int = 0
+    original: str | None = None
 
 
 def to_stored(problem: Problem) -> JSONObject:
@@ -349,6 +351,7 @@ def to_stored(problem: Problem) -> JSONObject:
         "tests": None if tests is None else truncate(tests, _MAX_TEXT_CHARS),
         "cases": cases,
         "cases_left_out": len(problem.cases) - len(cases),
+        "original": None if problem.blank is None else truncate(problem.blank.original, _MAX_TEXT_CHARS),
     }
     return {name: value for name, value in fields.items() if value not in (None, [], 0)}
 
@@ -361,7 +364,7 @@ def parse_stored(fields: JSONObject) -> StoredProblem:
     """
     try:
         texts: JSONObject = {name: _text(fields[name]) for name in ("id", "prompt", "language")}
-        optional = (name for name in ("category", "difficulty", "tests") if fields.get(name) is not None)
+        optional = (name for name in ("category", "difficulty", "tests", "original") if fields.get(name) is not None)
         texts.update({name: _text(fields[name]) for name in optional})
         cases = tuple(Case(_text(case["stdin"]), _text(case["expected_output"])) for case in fields.get("cases", ()))
         return StoredProblem(**texts, cases=cases, cases_left_out=int(fields.get("cases_left_out", 0)))

@@ -11,8 +11,9 @@ from functools import cache, partial
 from pathlib import Path
 
 from halo_forge.errors import PhaseFailed, UserError
-from halo_forge.events import Listener, Note, waiting
+from halo_forge.events import Listener, Note, Planned, waiting, without_plans
 from halo_forge.models.registry import find_model
+from halo_forge.plan import DryRun
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
 from halo_forge.raft.enums import Control, Keep
@@ -23,6 +24,7 @@ from halo_forge.raft.loop import Cycles, run
 from halo_forge.raft.page import files_of_run, write_raft_page
 from halo_forge.raft.phases import Runner, Trainer, check_installed, measure_training
 from halo_forge.raft.plan import Plan, RunPaths, Sampling
+from halo_forge.raft.preview import checked_preview, preview
 from halo_forge.raft.progress import TrainingProgress
 from halo_forge.raft.result import TrainingResult
 from halo_forge.raft.select import Rules
@@ -69,13 +71,7 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
         TrainingError: a training was refused or failed.
         Cancelled: `cancel` was set. Finished work is kept.
     """
-    problems = _choose_problems(spec, listener)
-    for problem_set in problems.sets:  # a stored run with a wrong judging setting could not be resumed
-        with open_judging(problem_set, spec, listener, cancel):
-            pass
-    check_installed()
-    if (teacher := spec.chosen_teacher()) is not None:
-        teacher.check()
+    problems = _checked_problems(spec, listener, cancel, dry_run=False)
     source = fetched(find_model(str(spec.model)), listener, cancel)  # first, because it may get another name
     paths = RunPaths(_output(spec, source.name))
     page = checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
@@ -98,6 +94,29 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     return TrainingResult(chosen.final_model, paths.summary, summary, *results)
 
 
+def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Event) -> DryRun:
+    """The plan of `spec`, after the checks of `execute` that need no loaded model. Raises `UserError` as that does."""
+    problems = _checked_problems(spec, listener, cancel, dry_run=True)
+    source = find_model(str(spec.model))
+    paths = RunPaths(_output(spec, source.name))
+    checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
+    return checked_preview(_plan(spec, Path(), problems), source, paths, problems.parts, fresh=spec.fresh)
+
+
+def _checked_problems(
+    spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Event, *, dry_run: bool
+) -> _Problems:
+    """The run's problems, after checking their judges, the packages for training, and the teacher's options."""
+    problems = _choose_problems(spec, listener)
+    for problem_set in problems.sets:  # a stored run with a wrong judging setting could not be resumed
+        with open_judging(problem_set, spec, listener, cancel, dry_run=dry_run):
+            pass
+    check_installed()
+    if (teacher := spec.chosen_teacher()) is not None:
+        teacher.check()
+    return problems
+
+
 def _run_cycles(
     spec: RaftSpec | FullSpec, plan: Plan, paths: RunPaths, parts: Split, listener: Listener, cancel: threading.Event
 ) -> JSONObject:
@@ -115,7 +134,8 @@ def _run_cycles(
     resumed = paths.claim(plan, fresh=spec.fresh)
     counts = f"{len(plan.train)} problems to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"
     listener(Note(counts))
-    runner = Runner(plan, cancel, progress, trainer, listener, rejudges_earlier=paths.corrected.exists())
+    listener(Planned(preview(plan, paths, parts)))
+    runner = Runner(plan, cancel, progress, trainer, without_plans(listener), rejudges_earlier=paths.corrected.exists())
     cycles = Cycles(plan, paths, runner, {problem.id: problem for problem in parts.train}, tokenizer)
     try:
         return run(cycles, resumed)

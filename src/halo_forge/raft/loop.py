@@ -16,6 +16,7 @@ from functools import cache, partial
 from pathlib import Path
 
 from halo_forge import __version__
+from halo_forge._util.privacy import without_home
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.raft import completion
 from halo_forge.raft.examples import Example, context_length, from_teacher, read_examples, to_example, write_examples
@@ -210,7 +211,7 @@ def run(cycles: Cycles, resumed: int) -> JSONObject:
             cycles.run_sham(chosen)
             progress.phase("sham: the test problems")
             _test(cycles, paths.sham.final_model, "test", paths.sham_result)
-    run_summary = summary(plan, paths, chosen, resumed)
+    run_summary = without_home(summary(plan, paths, chosen, resumed))
     files.atomic_write(paths.summary, [encode_document(run_summary)])
     return run_summary
 

@@ -185,6 +185,14 @@ class RunPaths:
         self._write_sessions([*sessions, {"started_at": time.time()}])
         return len(sessions)
 
+    def check(self, plan: Plan, *, knows_base: bool, fresh: bool) -> None:
+        """Raise the error that `claim` would raise for another run's files. Nothing is written."""
+        with files.store_errors(self.root):
+            if not self.plan.exists():
+                self._refuse_other_files()
+            elif not fresh and "common" not in (stored := self._stored_plan()):  # `claim` converts an earlier format
+                self._has_changed(stored, plan.identity() | ({} if knows_base else {"base": stored["base"]}))
+
     def _refuse_other_files(self) -> None:
         """Refuse a directory that has run files but no plan, because those files would be mistaken for this run's."""
         own = (self.baseline, self.final, self.sham_result, self.summary, self.sessions, self.sham.root)
@@ -192,22 +200,33 @@ class RunPaths:
         if found:
             raise StoreError(f"{self.root} holds something else ({found[0].name}); choose another --output")
 
-    def _refuse_other_settings(self, wanted: JSONObject) -> None:
+    def _stored_plan(self) -> JSONObject:
         try:
-            stored = json.loads(self.plan.read_bytes())
+            stored: JSONObject = json.loads(self.plan.read_bytes())
         except ValueError:
             raise StoreError(f"{self.plan} is damaged; choose another --output") from None
+        return stored
+
+    def _refuse_other_settings(self, wanted: JSONObject) -> None:
+        stored = self._stored_plan()
         if "common" in stored:
             stored = self._with_corrected_problems(_in_current_format(stored), wanted)
+        if self._has_changed(stored, wanted):
+            self._forget_untrained_selections(stored["cycles"])
+            files.atomic_write(self.plan, [encode_document(wanted)])
+
+    def _has_changed(self, stored: JSONObject, wanted: JSONObject) -> bool:
+        """Whether settings have changed. Raises `StoreError` if the run cannot continue with them."""
         found = differences(_relevant_settings(stored), _relevant_settings(wanted))
         if found and not self._may_change_settings(stored, wanted):
             raise StoreError(
                 f"{self.root} holds a run with other settings ({'; '.join(found[:6])}); choose another --output, or "
                 "keep it aside with --fresh"
             )
+        return bool(found)
 
     def _may_change_settings(self, stored: JSONObject, wanted: JSONObject) -> bool:
-        """Whether the run may continue with changed settings. If so, store them.
+        """Whether the run may continue with changed settings.
 
         Selection, training and the number of cycles may change for cycles that are not done; each cycle records its own
         settings. A user who is advised to lower the learning rate therefore keeps all finished work. Samples that were
@@ -220,13 +239,9 @@ class RunPaths:
         if not first_samples.exists() or not first_samples.stat().st_size:
             changeable = (*changeable, "teacher")
         done = sum(is_complete(self.cycle(number).root) for number in range(1, stored["cycles"] + 1))
-        if wanted["cycles"] < done or differences(
+        return wanted["cycles"] >= done and not differences(
             _without(_relevant_settings(stored), changeable), _without(_relevant_settings(wanted), changeable)
-        ):
-            return False
-        self._forget_untrained_selections(stored["cycles"])
-        files.atomic_write(self.plan, [encode_document(wanted)])
-        return True
+        )
 
     def _forget_untrained_selections(self, cycles: int) -> None:
         for paths in (*map(self.cycle, range(1, cycles + 1)), self.sham):

@@ -26,18 +26,8 @@ def try_training(trainer: Trainer, plan: Plan, root: Path) -> None:
         UserError: training would fail. Nothing is left behind.
     """
     base, settings = plan.base, plan.training
-    most = len(plan.train) * min(plan.rules.per_problem, plan.drawn.samples)
-    try:
-        settings.planned_steps(most)
-    except TrainingError as error:
-        raise UserError(f"even if every sample is right, {error}") from None
-    needed = weight_bytes(resolve(base, fetch).base)
-    free = free_bytes(root)
-    if free < needed:
-        raise UserError(
-            f"{root} has room for {free / 1e9:.1f} GB, and each trained model takes {needed / 1e9:.1f} GB; make room, "
-            "or choose another --output"
-        )
+    check_enough_steps(plan)
+    checked_model_bytes(base, root)
     with tempfile.TemporaryDirectory(prefix="halo-forge-trial-") as folder:
         paths = CyclePaths(Path(folder))
         write_examples(paths.examples, [_EXAMPLE] * settings.batch)
@@ -46,3 +36,24 @@ def try_training(trainer: Trainer, plan: Plan, root: Path) -> None:
         except TrainingError as error:
             last = paths.log.read_text(errors="replace").strip().rpartition("\n")[2]
             raise UserError(str(error).replace(f"see {paths.log}", last)) from None
+
+
+def check_enough_steps(plan: Plan) -> None:
+    """Raise `UserError` if no selection of samples could be enough to train on."""
+    most = len(plan.train) * min(plan.rules.per_problem, plan.drawn.samples)
+    try:
+        plan.training.planned_steps(most)
+    except TrainingError as error:
+        raise UserError(f"even if every sample is right, {error}") from None
+
+
+def checked_model_bytes(base: Path, root: Path) -> int:
+    """The size of a trained model. Raises `UserError` if there is no room for one under `root`."""
+    needed = weight_bytes(resolve(base, fetch).base)
+    free = free_bytes(root)
+    if free < needed:
+        raise UserError(
+            f"{root} has room for {free / 1e9:.1f} GB, and each trained model takes {needed / 1e9:.1f} GB; make room, "
+            "or choose another --output"
+        )
+    return needed

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from halo_forge import __version__
+from halo_forge._util.privacy import without_home
 from halo_forge.episode import TOOL_ARGUMENT, TOOL_NAME, AgentFormat, Step
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.models.messages import BASH
@@ -48,7 +49,7 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
         tool_definitions=[BASH.as_dict()] if episode.format is AgentFormat.TOOLS else None,
         extra=result.setting("sampling", "agent"),
     )
-    return {
+    document: JSONObject = {
         "schema_version": "ATIF-v1.8",
         "session_id": f"{result.name}/{sample.problem_id}/{sample.index}",
         "agent": agent,
@@ -69,6 +70,9 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
             "patch": sample.text,
         },
     }
+    public = without_home(document)
+    public["extra"]["patch"] = sample.text  # a changed patch might not apply
+    return public
 
 
 def _agent_step(step: Step, number: int, prices: Prices | None) -> JSONObject:

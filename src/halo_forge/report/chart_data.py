@@ -75,7 +75,7 @@ def outcome_bars(results: Sequence[Result], evidences: Sequence[ResultEvidence])
 
 
 def results_by_model(compared: Comparison | Leaderboard) -> list[Result]:
-    """One result per model. For a leaderboard, it joins the model's counts, with each benchmark as a category."""
+    """One result per model. For a leaderboard, it joins its first tries, with each benchmark as a category."""
     if isinstance(compared, Comparison):
         return [row.result for row in compared.rows]
     joined = []
@@ -84,7 +84,7 @@ def results_by_model(compared: Comparison | Leaderboard) -> list[Result]:
         problems = {
             joined_id(benchmark, name): count.model_copy(update={"category": benchmark})
             for benchmark, result in results.items()
-            for name, count in (result.problems or {}).items()
+            for name, count in (first_try(result).problems or {}).items()
         }
         outcomes = sum((Counter(result.outcomes) for result in results.values()), Counter[str]())
         joined.append(Result.model_construct(name=model, pass_at_k={}, problems=problems, outcomes=dict(outcomes)))

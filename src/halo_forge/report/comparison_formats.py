@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import asdict
 
+from halo_forge._util.privacy import without_home
 from halo_forge.comparison.types import Comparison, Pair, Row
 from halo_forge.report.comparison_text import against_baseline, comparison_table, headline, sentence, verdict
 from halo_forge.report.gate_text import gate_lines
@@ -21,7 +22,7 @@ def to_json(comparison: Comparison) -> JSONObject:
     """The complete comparison as JSON."""
     tested = sum(pair.p_value is not None for pair in comparison.pairs)
     trade_offs = comparison.trade_offs
-    return {
+    document = {
         "kind": COMPARISON,
         "headline": headline(comparison),
         "k": comparison.k,
@@ -41,6 +42,7 @@ def to_json(comparison: Comparison) -> JSONObject:
         "forced": list(comparison.forced),
         "notes": list(comparison.remarks),
     }
+    return without_home(document)
 
 
 def _gate(comparison: Comparison) -> JSONObject | None:

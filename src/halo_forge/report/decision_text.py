@@ -7,6 +7,7 @@ from dataclasses import asdict
 from rich.console import Group, RenderableType
 from rich.text import Text
 
+from halo_forge._util.privacy import without_home
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.looks import Conclusion, Evidence
@@ -110,4 +111,7 @@ def to_json(decision: Decision) -> JSONObject:
         "planned": [asdict(look) for look in decision.planned],
         "more_problems": decision.more_problems,
     }
-    return comparison_formats.to_json(decision.comparison) | {"headline": headline(decision), "decision": own}
+    return comparison_formats.to_json(decision.comparison) | {
+        "headline": without_home(headline(decision)),
+        "decision": own,
+    }

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Leaderboard
 from halo_forge.report import comparison_formats
 from halo_forge.report.comparison_formats import estimate_columns, rate_as_json
@@ -25,7 +26,7 @@ def to_json(board: Leaderboard) -> JSONObject:
     gate_json = None
     if gate is not None:
         gate_json = {"require": gate.rule.require, "margin_points": gate.rule.margin_points, "outcome": gate.outcome}
-    return {
+    document = {
         "kind": COMPARISON,
         "headline": board.headline,
         "k": board.k,
@@ -46,6 +47,7 @@ def to_json(board: Leaderboard) -> JSONObject:
         "forced": list(board.forced),
         "notes": list(board.remarks),
     }
+    return without_home(document)
 
 
 def _score(board: Leaderboard, model: str, benchmark: str) -> JSONObject | None:

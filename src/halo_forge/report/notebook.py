@@ -7,8 +7,9 @@ from html import escape
 from typing import Any
 
 from halo_forge.errors import pluralise
-from halo_forge.events import Counted, Done, Event, Note, Phase, Progress, Waiting
+from halo_forge.events import Counted, Done, Event, Note, Phase, Planned, Progress, Waiting
 from halo_forge.report.console import TextConsole
+from halo_forge.report.plan_text import brief_lines
 from halo_forge.report.progress import Display, line_of
 from halo_forge.report.terminal import format_interval, format_percent
 from halo_forge.result import Result
@@ -33,6 +34,8 @@ class _NotebookDisplay(Display):
             case Note(text) | Phase(text):
                 sys.stdout.write(f"{text}\n")
                 sys.stdout.flush()
+            case Planned(plan):
+                self(Note("\n".join(brief_lines(plan))))
             case Waiting(title, done, total) | Counted(title, done, total):
                 self._show(title, done, total)
             case Progress():

@@ -15,7 +15,8 @@ from rich.table import Table
 from rich.text import Text
 
 from halo_forge.errors import pluralise
-from halo_forge.events import Counted, Done, Event, Finished, Note, Phase, Progress, Waiting
+from halo_forge.events import Counted, Done, Event, Finished, Note, Phase, Planned, Progress, Waiting
+from halo_forge.report.plan_text import brief_lines
 from halo_forge.report.terminal import OUTCOME_STYLES, format_interval, format_percent, format_seconds
 from halo_forge.result import Result
 from halo_forge.types import Estimate
@@ -50,6 +51,8 @@ class Display:
             match event:
                 case Note(text, alarming):
                     self._console.print(Text(text, "bold red" if alarming else ""), soft_wrap=True)
+                case Planned(plan):
+                    self._console.print(Text("\n".join(brief_lines(plan))), soft_wrap=True)
                 case Phase(title, elapsed_s):
                     elapsed = f"  ({format_seconds(elapsed_s)} so far)"
                     self._console.print(Text.assemble("\n", (title, "bold"), (elapsed, "dim")))

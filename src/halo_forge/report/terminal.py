@@ -15,6 +15,7 @@ from halo_forge.report.agent_text import ENDING_MEANINGS, effort_lines
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.result import AgentCount, Cost, Hardware, Result
 from halo_forge.results.caveats import caveats_of
+from halo_forge.results.tries import solved_in_any_try
 from halo_forge.thinking import advised_budget
 from halo_forge.types import Estimate, Outcome
 
@@ -43,9 +44,12 @@ _BAR = 24
 _MANY_CUT = 0.2  # share of the samples
 
 
-def render(result: Result) -> RenderableType:
-    """The complete output, top to bottom, with everything that a new user needs."""
-    parts: list[RenderableType] = [_headline(result), *_protocol(result), Text(), _rates(result)]
+def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
+    """The complete output, top to bottom, with everything that a new user needs.
+
+    A pass@k that lacks samples is only shown if the user has chosen the values of k (`has_own_ks`).
+    """
+    parts: list[RenderableType] = [_headline(result), *_protocol(result), Text(), _rates(result, has_own_ks)]
     if result.later_tries:
         parts += [Text(), *_tries(result)]
     if result.agent is not None:
@@ -109,7 +113,7 @@ def _protocol(result: Result) -> Iterator[Text]:
         yield Text(f"protocol {protocol['name']} ({protocol['harness']}){but}")
 
 
-def _rates(result: Result) -> Table:
+def _rates(result: Result, has_own_ks: bool) -> Table:
     table = plain_table("metric", "value", "95% interval", "what it means")
     table.columns[1].justify = table.columns[2].justify = "right"
     rates = result.rates
@@ -120,13 +124,18 @@ def _rates(result: Result) -> Table:
     if (bad := rates.get("bad_edit_rate")) is not None:
         table.add_row("bad edits", format_percent(bad), format_interval(bad), "answers whose edit can't be applied")
     right = "compiles (there are no tests)" if result.judged_by == "compile" else "is right"
-    for k in result.pass_at_k:
+    for k, value in result.pass_at_k.items():
+        if value is None and k > 1 and not has_own_ks:
+            continue
         description = f"chance that a sample {right}" if k == 1 else f"chance that at least one of {k} samples {right}"
         table.add_row(*_rate(f"pass@{k}", k, rates[f"pass@{k}"], description))
     for name in result.metrics:
         metric = Metric.parse(name)
         table.add_row(*_rate(name, metric.k, rates[name], metric.meaning.format(right=right)))
-    table.add_row("solved", f"{result.solved} of {result.total}", "", "problems with at least one sample that passed")
+    solved, meaning = result.solved, "problems with at least one sample that passed"
+    if (in_any_try := solved_in_any_try(result)) is not None:
+        solved, meaning = in_any_try, f"problems that passed within {result.most_tries} tries; {solved} at the first"
+    table.add_row("solved", f"{solved} of {result.total}", "", meaning)
     if (official := result.swe_bench) is not None and official.official_rate is not None:
         of_all = f"{official.resolved} resolved of all {pluralise(official.asked, 'instance')}, judged or not"
         table.add_row("official rate", f"{official.official_rate:.1%}", "", of_all)
@@ -144,7 +153,7 @@ def _tries(result: Result) -> Iterator[RenderableType]:
         table.add_row(*counts, Text(format_percent(rate), "bold"), format_interval(rate), *tokens)
     yield table
     yield from map(Text, gain_lines(result))
-    yield Text(f"--feedback {result.feedback}; all other numbers describe the first try", "dim")
+    yield Text(f"--feedback {result.feedback}; numbers that do not mention tries describe the first try", "dim")
 
 
 def _endings(agent: AgentCount) -> Table:

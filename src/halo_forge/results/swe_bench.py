@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
 from halo_forge._util.files import Source, open_file, read_text, stem
+from halo_forge._util.privacy import without_home
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.result import ProblemCount, Result
 from halo_forge.results.result_file import parse_object
@@ -56,7 +57,9 @@ def official_files(asked: Sequence[str], judged: Iterable[JudgedSample], model: 
         **{f"{group}_instances": len(names) for group, names in groups.items()},
         **{f"{group}_ids": sorted(names) for group, names in groups.items()},
         "incomplete_ids": sorted(set(asked) - answered.keys()),
-        "failure_reasons": {name: answered[name].verdict.detail.partition("\n")[0] for name in sorted(not_judged)},
+        "failure_reasons": {
+            name: without_home(answered[name].verdict.detail.partition("\n")[0]) for name in sorted(not_judged)
+        },
         "schema_version": 2,
     }
     lines = (

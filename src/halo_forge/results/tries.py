@@ -95,6 +95,13 @@ def first_try(result: Result) -> Result:
     return result.first_try if isinstance(result, AfterTries) else result
 
 
+def solved_in_any_try(result: Result) -> int | None:
+    """The problems of which a sample passed in any try; ``None`` if the result has no later tries."""
+    if not result.later_tries or result.problems is None:
+        return None
+    return sum(bool(count.c or any(one.c for one in count.tries.values())) for count in result.problems.values())
+
+
 def _sum(values: Sequence[Any]) -> Any:
     return None if None in values else sum(values)
 

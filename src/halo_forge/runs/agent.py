@@ -10,10 +10,11 @@ from dataclasses import replace
 from halo_forge.episode import AgentFormat
 from halo_forge.errors import ModelError, UserError
 from halo_forge.events import Listener, Note
-from halo_forge.models.base import AgentSettings, Sampler, SamplingSettings, agent_support
+from halo_forge.models.base import AgentSettings, Engine, Sampler, SamplingSettings, agent_support
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.spec import RunSpec
+from halo_forge.solvers.agent import probe
 from halo_forge.solvers.agent.config import AgentConfig, own_config
 from halo_forge.solvers.agent.solver import AgentSolver
 from halo_forge.solvers.single import SingleTurn
@@ -72,6 +73,21 @@ def agent_sampling(
     return replace(sampling, agent=agent)
 
 
+def check_agent(config: AgentConfig, sampler: Sampler, judging: Judging) -> None:
+    """The checks of `open_agent` that generate nothing."""
+    engine = _engine_of(sampler)
+    AgentWorkspaces(judging.context, judging.local_verifier)
+    if config.format is AgentFormat.TOOLS:
+        probe.tool_advice(engine)
+    probe.stated_context(engine)
+
+
+def _engine_of(sampler: Sampler) -> Engine:
+    if not isinstance(sampler, SingleTurn):
+        raise ModelError(f"engine {sampler.info.engine} answers problems, not conversations; it can't be an agent")
+    return sampler.engine
+
+
 @contextlib.contextmanager
 def open_agent(
     spec: RunSpec,
@@ -87,16 +103,13 @@ def open_agent(
     Raises:
         UserError: the engine or the machine can't run an agent.
     """
-    if not isinstance(sampler, SingleTurn):
-        raise ModelError(f"engine {sampler.info.engine} answers problems, not conversations; it can't be an agent")
+    engine = _engine_of(sampler)
     workspaces = AgentWorkspaces(judging.context, judging.local_verifier)
-    lanes = agent_support(sampler.engine).lanes
+    lanes = agent_support(engine).lanes
     if spec.concurrency is None:
         lanes = min(lanes, _MAX_LANES)
     commands = _COMMANDS_PER_WORKER * spec.worker_count
     with contextlib.closing(StepLog(store.files.steps, store.has_answer)) as log:
-        solver = AgentSolver(
-            sampler.engine, config, workspaces, log, min(lanes, counts.to_generate), commands, counts.stepped
-        )
+        solver = AgentSolver(engine, config, workspaces, log, min(lanes, counts.to_generate), commands, counts.stepped)
         solver.check_engine(cancel)
         yield solver

@@ -1,6 +1,7 @@
 """Supplies a run with samples that a model generates.
 
-`FromFile` has the same methods. `execute` calls them in the order in which they are defined here.
+`FromFile` has the same methods, except those for checks and plans. `execute` calls them in the order in which they are
+defined here.
 """
 
 from __future__ import annotations
@@ -9,19 +10,23 @@ import contextlib
 import json
 import threading
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import AbstractContextManager
 from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
 
 from halo_forge.errors import ModelError, UserError
-from halo_forge.events import Listener, Note
+from halo_forge.events import Listener, Note, Planned
 from halo_forge.models import gguf
 from halo_forge.models.base import GenerationRequest, ModelInfo, Sampler, omitted_settings, runs_on_this_cpu
 from halo_forge.models.defaults import described, with_model_sampling
 from halo_forge.models.function import ITS_OWN_SETTINGS, FunctionEngine, ModelFunction
-from halo_forge.models.registry import EngineRequest, ModelSource, check_request, find_model
+from halo_forge.models.preview import engine_plan, missing_download
+from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, check_request, find_model
+from halo_forge.plan import Download, DryRun, EnginePlan, RunPlan
+from halo_forge.problems import ProblemSet
 from halo_forge.runs import identity
-from halo_forge.runs.agent import agent_config, agent_sampling, open_agent
+from halo_forge.runs.agent import agent_config, agent_sampling, check_agent, open_agent
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.earlier import with_earlier_model_hash
 from halo_forge.runs.early_warning import warning_of_cut_thinking
@@ -29,7 +34,8 @@ from halo_forge.runs.inputs import ChosenProblems, fetched, load_few_shot
 from halo_forge.runs.judging import Judging, Work
 from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.pipeline import generate_missing, generate_requested, with_unjudgeable
-from halo_forge.runs.resume import open_run
+from halo_forge.runs.planning import Workload
+from halo_forge.runs.resume import check_resumable, open_run
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import LaterTries
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
@@ -37,8 +43,8 @@ from halo_forge.solvers.single import SingleTurn, open_sampler
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import differences, different_run, read_identity
-from halo_forge.store.resume import OnVerdict
-from halo_forge.types import JSONObject, Sample, SamplingOverrides
+from halo_forge.store.resume import OnVerdict, StoredProgress, peek
+from halo_forge.types import JSONObject, Sample, SampleKeys, SamplingOverrides
 from halo_forge.verifiers import feedback
 
 _BYTES_PER_TOKEN = 2  # as many as engines assume at most when they size their context
@@ -58,6 +64,7 @@ class FromModel:
     _sampler: Sampler
     _size: int | None = None
     _gguf_file: Path | None = None
+    _is_open = False
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
@@ -110,13 +117,56 @@ class FromModel:
         return sampling
 
     @contextlib.contextmanager
-    def open(self) -> Iterator[None]:
+    def open(self, *, dry_run: bool = False) -> Iterator[None]:
         """Load the model, and free it when the context ends."""
         model = self._model
-        sampler = self._open_engine(model) if isinstance(model, ModelSource) else self._open_function(model)
+        sampler = self._open_engine(model, dry_run) if isinstance(model, ModelSource) else self._open_function(model)
         with contextlib.closing(sampler) as self._sampler:
+            self._is_open = True
             self.output = result_file(self._spec.output, self._chosen.run_name(self._name))
             yield
+
+    def missing_download(self) -> Download | None:
+        """The model, if `open` would download it."""
+        return missing_download(self._model) if isinstance(self._model, ModelSource) else None
+
+    def preview(self, *, can_open: bool) -> AbstractContextManager[None]:
+        """Like `open`, for a plan. A plug-in's engine stays closed, because opening it may do anything."""
+        if can_open and (not isinstance(self._model, ModelSource) or self._model.engine in ENGINES):
+            return self.open(dry_run=True)
+        self.output = result_file(self._spec.output, self._chosen.run_name(self._name))
+        return contextlib.nullcontext()
+
+    def check_without_generating(self, judging_settings: JSONObject, judging: Judging) -> None:
+        """Run the checks of `open_store` and `work`, or only those of `check` if the model is not open."""
+        if not self._is_open:
+            self.check(self.output)
+            return
+        wanted = self._stored_settings({**self.settings(), **judging_settings}, judging)
+        check_resumable(self.output, wanted, self._spec, judging.problems)
+        if self._agent is not None:
+            check_agent(self._agent, self._sampler, judging)
+
+    def workload(self, problems: ProblemSet) -> Workload:
+        """The samples that are asked of `problems`, which are this run's as they are judged."""
+        return Workload(self._spec, self._sampling, [one for one in problems.problems if one.fault is None])
+
+    def plan(self, problems: ProblemSet, store: RunStore | None = None) -> RunPlan:
+        """The plan of the remaining work. Without the open `store`, the stored run is only read."""
+        if store is not None:
+            stored = StoredProgress(store.judged_keys, store.waiting_keys)
+        elif self._spec.fresh:
+            stored = StoredProgress()
+        else:
+            with store_errors(self.output):
+                stored = peek(RunFiles.of(self.output))
+            if self._spec.rejudge:
+                stored = StoredProgress(waiting=SampleKeys(stored.judged | stored.waiting))
+        if self._is_open:
+            engine = _engine_plan(self._sampler)
+        else:
+            engine = EnginePlan(self._model.engine if isinstance(self._model, ModelSource) else "function")
+        return self.workload(problems).plan(f"{self._name} on {problems.name}", self.output, engine, stored)
 
     @property
     def _name(self) -> str:
@@ -124,7 +174,9 @@ class FromModel:
 
         `settings` keeps a server's own name for the model, because nothing else identifies it.
         """
-        return self._spec.model_name or self._sampler.info.name
+        if self._is_open:
+            return self._spec.model_name or self._sampler.info.name
+        return self._spec.model_name or (self._model.name if isinstance(self._model, ModelSource) else "function")
 
     @property
     def _info(self) -> ModelInfo:
@@ -136,7 +188,7 @@ class FromModel:
         self._sampling = replace(self._sampling, left_to_server=unknown)
         return SingleTurn(FunctionEngine(function, self._sampling, self._spec.model_name or "function"))
 
-    def _open_engine(self, source: ModelSource) -> Sampler:
+    def _open_engine(self, source: ModelSource, dry_run: bool) -> Sampler:
         spec, problems = self._spec, self._chosen.problems.problems
         if spec.model_name is not None:
             source = replace(source, name=spec.model_name)
@@ -148,7 +200,14 @@ class FromModel:
         answer = longest_answer(problems, self._sampling)
         prompt += (spec.most_tries - 1) * (_BYTES_PER_TOKEN * answer + feedback.MAX_BYTES)
         request = EngineRequest(
-            source, self._sampling, prompt, answer, spec.concurrency, spec.engine_option, spec.chosen_sampling()
+            source,
+            self._sampling,
+            prompt,
+            answer,
+            spec.concurrency,
+            spec.engine_option,
+            spec.chosen_sampling(),
+            dry_run,
         )
         sampler = open_sampler(request)
         info = sampler.info
@@ -157,7 +216,7 @@ class FromModel:
         self._gguf_file = source.path if is_gguf else None
         self._size = info.size_bytes if self._gguf_file is None else gguf.file_size(self._gguf_file)
         why = f"{source.engine} could not" if info.engine == source.otherwise else source.why or "asked for"
-        self._listener(Note(f"engine {info.engine} ({info.engine_version}): {why}"))
+        self._listener(Note(f"engine {info.engine} ({info.engine_version}): {why}{_placement(sampler)}"))
         return sampler
 
     def settings(self) -> JSONObject:
@@ -169,11 +228,15 @@ class FromModel:
 
     def open_store(self, settings: JSONObject, judging: Judging, on_verdict: OnVerdict) -> RunStore:
         """Create the stored run, or resume it."""
+        wanted = self._stored_settings(settings, judging)
+        return open_run(self.output, wanted, self._spec, judging.problems, on_verdict, self._listener)
+
+    def _stored_settings(self, settings: JSONObject, judging: Judging) -> JSONObject:
         wanted = identity.stored_settings(settings, judging.problems)
         if self._gguf_file is not None and not self._spec.fresh:
             with store_errors(self.output):
                 wanted = with_earlier_model_hash(wanted, RunFiles.of(self.output), self._gguf_file)
-        return open_run(self.output, wanted, self._spec, judging.problems, on_verdict, self._listener)
+        return wanted
 
     @contextlib.contextmanager
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[Work]:
@@ -183,6 +246,7 @@ class FromModel:
         counts.to_generate = self.total - counts.already_generated
         if counts.to_generate or waiting:
             store.ensure_writable()
+        self._announce(store, judging.problems)
         with contextlib.ExitStack() as stack:
             # also if the run ends early
             stack.callback(lambda: identity.add_omitted_settings(store, omitted_settings(self._sampler)))
@@ -200,6 +264,14 @@ class FromModel:
                 generate = partial(self._generating, store, judging, generate)
             backlog = (one for one in store.waiting() if self._asked.has(one.sample.key))
             yield Work(backlog, generate, None if self._spec.most_tries == 1 else lambda sample: ())
+
+    def _announce(self, store: RunStore, problems: ProblemSet) -> None:
+        """Tell the user the plan and its warnings, if anything is left to generate."""
+        run = self.plan(problems, store)
+        if run.completion_tokens != 0:
+            self._listener(Planned(DryRun((run,), (self.workload(problems).precision(problems.name),))))
+            for warning in run.warnings:
+                self._listener(Note(f"WARNING: {warning}", alarming=True))
 
     def try_again(self, store: RunStore, judging: Judging) -> str | None:
         """Run the later tries of the samples that failed. Returns the error message if generation failed."""
@@ -243,3 +315,14 @@ class FromModel:
         for one in self.scope.of(store.read_judged()):
             sample = one.sample
             yield {"task_id": sample.problem_id, sample.form.value: sample.text, **to_human_eval(one.verdict)}
+
+
+def _engine_plan(sampler: Sampler) -> EnginePlan:
+    return engine_plan(sampler.engine if isinstance(sampler, SingleTurn) else sampler)
+
+
+def _placement(sampler: Sampler) -> str:
+    """The engine's device and context, as far as they are known, for the end of a line."""
+    engine = _engine_plan(sampler)
+    device = "" if engine.device is None else f"; device: {engine.device}"
+    return device if engine.context is None else f"{device}; context: {engine.context:,} tokens"

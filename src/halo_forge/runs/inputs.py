@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import tempfile
 import threading
 import time
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -77,6 +80,15 @@ def read_ids(file: str | Path | None, option: str = "--only") -> list[str] | Non
     return [line for line in lines if line.strip()]  # not stripped: an id may start with a space
 
 
+@contextmanager
+def id_file(ids: Iterable[str]) -> Iterator[str]:
+    """A temporary file with these problem ids, for the setting ``only``."""
+    with tempfile.NamedTemporaryFile(prefix="halo-forge-ids-") as file:
+        file.writelines(f"{name}\n".encode() for name in ids)
+        file.flush()
+        yield file.name
+
+
 def pulled(model: BuiltInModel, listener: Listener, cancel: threading.Event) -> Path:
     """The file with a built-in model's weights, downloaded unless it is cached."""
     if (path := cached(model)) is not None:
@@ -142,13 +154,18 @@ def load_few_shot(spec: RunSpec, problems: ProblemSet, listener: Listener) -> Fe
     return few_shot if count else None
 
 
+def refuse_untrainable(source: ModelSource) -> None:
+    """Raise `ModelError` for a model that has no weights on this machine or on the hub."""
+    if source.address is not None or source.engine == "scripted":
+        raise ModelError(f"{source.name} has no weights here that could be trained; name a directory or a hub's model")
+
+
 def trainable(source: ModelSource, listener: Listener, cancel: threading.Event) -> Path:
     """The directory of a model's weights, fetched or unpacked if needed."""
     from halo_forge.models.dequantize import dequantized
     from halo_forge.models.hub import fetch
 
-    if source.address is not None or source.engine == "scripted":
-        raise ModelError(f"{source.name} has no weights here that could be trained; name a directory or a hub's model")
+    refuse_untrainable(source)
     if source.hub_id is not None:
         return fetch(source.hub_id)
     path = fetched(source, listener, cancel).path

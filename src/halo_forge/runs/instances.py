@@ -5,6 +5,7 @@ What fails for some instances becomes their `Problem.fault`, so that no model is
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import replace
@@ -12,10 +13,12 @@ from dataclasses import replace
 from halo_forge._util.cache import free_bytes
 from halo_forge.dependencies.store import DependencyError
 from halo_forge.dependencies.swe_bench import cache
+from halo_forge.dependencies.swe_bench.clones import VARIABLE as LOCAL_CLONES
 from halo_forge.dependencies.swe_bench.clones import needs_cloning
-from halo_forge.dependencies.swe_bench.environments import Environment
+from halo_forge.dependencies.swe_bench.environments import Environment, require_rattler
 from halo_forge.errors import pluralise
 from halo_forge.events import Counted, Done, Listener, Note, waiting
+from halo_forge.plan import Download
 from halo_forge.problems.base import ProblemSet
 from halo_forge.project import Instance
 from halo_forge.verifiers.project.instance.verifier import InstanceVerifier
@@ -25,12 +28,19 @@ _MAX_BUILDS = 4  # at the same time
 
 
 def prepare_instances(
-    problems: ProblemSet, verifier: InstanceVerifier, listener: Listener, *, workers: int, builds: bool = True
+    problems: ProblemSet,
+    verifier: InstanceVerifier,
+    listener: Listener,
+    *,
+    workers: int,
+    builds: bool = True,
+    dry_run: bool = False,
 ) -> tuple[ProblemSet, dict[str, str]]:
     """Get ready to judge the instances among `problems`.
 
     Args:
         builds: whether this machine judges. The machines of a cluster clone and build for themselves.
+        dry_run: clone and build nothing. The user's own clones are still checked.
 
     Returns:
         The problems with their faults, and the versions of their environments for the run's ``tools`` setting.
@@ -47,14 +57,14 @@ def prepare_instances(
     for instance in instances:
         try:
             pins = verifier.recipe(instance).pins
-            if builds:
+            if builds and (not dry_run or os.environ.get(LOCAL_CLONES)):
                 _clone(instance, verifier, listener)
         except DependencyError as error:
             faults[instance.name] = str(error)
             continue
         if pins is not None:
             needs.setdefault(Environment(pins), []).append(instance)
-    if builds:
+    if builds and not dry_run:
         for environment, why in _build(list(needs), len(instances), verifier, listener, workers).items():
             faults |= {instance.name: why for instance in needs[environment]}
     if len(faults) == len(problems.problems):
@@ -78,6 +88,39 @@ def estimate(environments: Iterable[Environment]) -> tuple[float, float]:
     return sum(size for size, _ in estimates), sum(seconds for _, seconds in estimates)
 
 
+def missing_downloads(problems: ProblemSet, verifier: InstanceVerifier, workers: int) -> list[Download]:
+    """What `prepare_instances` would clone and build for `problems`, which have their faults already.
+
+    Raises:
+        UserError: the disk is too small, or the package for building is missing.
+    """
+    instances = [problem.instance for problem in problems.problems if problem.instance and problem.fault is None]
+    repositories = dict.fromkeys(instance.repository for instance in instances)
+    downloads = [
+        Download(f"a clone of {name}", None, str(cache.root())) for name in repositories if needs_cloning(name)
+    ]
+    pins = dict.fromkeys(verifier.recipe(instance).pins for instance in instances)
+    environments = (Environment(one) for one in pins if one is not None)
+    if missing := [environment for environment in environments if not environment.is_built]:
+        require_rattler()
+        what, size, minutes = _planned_build(missing, len(instances), workers)
+        downloads.append(Download(f"{what}, built in about {minutes} min", round(size), str(cache.root())))
+    return downloads
+
+
+def _planned_build(missing: Sequence[Environment], instances: int, workers: int) -> tuple[str, float, int]:
+    """What has to be built, in words, with its bytes and minutes. Raises `CacheError` if the disk is too small."""
+    size, seconds = estimate(missing)
+    size += instances * _INSTANCE_BYTES
+    what = f"{pluralise(len(missing), 'environment')} for {pluralise(instances, 'instance')}"
+    if size > (free := free_bytes(cache.root())):
+        raise cache.CacheError(
+            f"{what} need about {size / 1e9:.1f} GB, and {cache.root()} has room for {free / 1e9:.1f} GB; "
+            "make room (halo-forge cache), set XDG_CACHE_HOME, or choose fewer with --limit"
+        )
+    return what, size, max(1, round(seconds / min(workers, _MAX_BUILDS, len(missing)) / 60))
+
+
 def _build(
     environments: Sequence[Environment], instances: int, verifier: InstanceVerifier, listener: Listener, workers: int
 ) -> dict[Environment, str]:
@@ -87,15 +130,7 @@ def _build(
     if not missing:
         return failed
     at_once = min(workers, _MAX_BUILDS, len(missing))
-    size, seconds = estimate(missing)
-    size += instances * _INSTANCE_BYTES
-    what = f"{pluralise(len(missing), 'environment')} for {pluralise(instances, 'instance')}"
-    if size > (free := free_bytes(cache.root())):
-        raise cache.CacheError(
-            f"{what} need about {size / 1e9:.1f} GB, and {cache.root()} has room for {free / 1e9:.1f} GB; "
-            "make room (halo-forge cache), set XDG_CACHE_HOME, or choose fewer with --limit"
-        )
-    minutes = max(1, round(seconds / at_once / 60))
+    what, size, minutes = _planned_build(missing, instances, workers)
     listener(Note(f"building {what}, once: about {size / 1e9:.1f} GB and {minutes} min, in {cache.root()}"))
     try:
         with ThreadPoolExecutor(at_once) as threads:

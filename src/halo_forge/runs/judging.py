@@ -112,8 +112,13 @@ def open_judging(
     listener: Listener,
     cancel: threading.Event,
     protocol: HarnessProtocol | None = None,
+    *,
+    dry_run: bool = False,
 ) -> Iterator[Judging]:
-    """Open a sandbox and a verifier, and check that both work on this machine."""
+    """Open a sandbox and a verifier, and check that both work on this machine.
+
+    A dry run builds no environment and connects to no cluster, so it cannot judge.
+    """
     config = settings.judge_config(problems.limits if protocol is None else protocol.limits)
     if config.python is None and (environment := environment_of(problems.problems)) is not None:
         config = replace(config, python=environment)
@@ -143,11 +148,13 @@ def open_judging(
         environments: dict[str, str] = {}
         if isinstance(verifier, AutoVerifier):
             instances, builds = verifier.projects.instances, settings.cluster is None
-            problems, environments = prepare_instances(problems, instances, listener, workers=workers, builds=builds)
+            problems, environments = prepare_instances(
+                problems, instances, listener, workers=workers, builds=builds, dry_run=dry_run
+            )
         judging = Judging(
             problems, verifier, context, sandbox, tools | environments, workers, verifier, protocol=protocol
         )
-        if settings.cluster is None:
+        if settings.cluster is None or dry_run:
             yield judging
             return
         from halo_forge.cluster.connect import open_cluster

@@ -181,7 +181,7 @@ def _problems(parts: Sequence[_ShardResult], prompts: str | None, listener: List
         if part.result.setting("shard", "hash") != shard["hash"]:
             this, that = quote_path(part.result.path), quote_path(parts[0].result.path)
             raise ResultFileError(f"{this} and {that} are parts of different problems, or of different choices of them")
-    where = shard["prompts"] if prompts is None else prompts
+    where = os.path.expanduser(shard["prompts"]) if prompts is None else prompts
     advice = "name the set that was judged with --prompts"
     try:
         ids = [name for part in parts for name in part.ids]

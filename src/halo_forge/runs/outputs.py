@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge._util.files import stem
+from halo_forge._util.privacy import without_home
 from halo_forge.errors import UserError, quote_path
 from halo_forge.runs.fields import SCRIPTED
 from halo_forge.runs.spec import RunSpec
@@ -141,7 +142,7 @@ def to_human_eval(verdict: Verdict) -> JSONObject:
 
     ``passed`` is ``null`` if the sample could not be judged, because neither true nor false would be correct.
     """
-    reason = next(iter(verdict.detail.splitlines()), "")[:_LONGEST_REASON]
+    reason = without_home(next(iter(verdict.detail.splitlines()), ""))[:_LONGEST_REASON]
     match verdict.outcome:
         case Outcome.ACCEPTED:
             result = "passed"

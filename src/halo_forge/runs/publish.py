@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from halo_forge._util.privacy import without_home
 from halo_forge.errors import ResultFileError, StoreError, pluralise
 from halo_forge.events import Finished, Listener, Note, waiting
 from halo_forge.problems import ProblemSet
@@ -52,7 +53,7 @@ def deliver(
         failure: why generating ended early, if it did.
         go_on: what the user can do about samples that are missing or not judged.
     """
-    written, path = result.model_dump(mode="json"), store.files.result
+    written, path = without_home(result.model_dump(mode="json")), store.files.result
     store.write_problems(to_stored(problem) for problem in problems.problems)
     store.write_result(written)
     if not result.unscored and not result.missing:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,7 +15,8 @@ from halo_forge.runs.identity import FORMAT, as_object, generation_settings, jud
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import store_errors
-from halo_forge.store.identity import differences, different_run, read_identity, summarized
+from halo_forge.store.identity import differences, different_run, read_identity, resumed_identity, summarized
+from halo_forge.store.lines import encode_document
 from halo_forge.store.resume import OnVerdict
 from halo_forge.types import JSONObject
 
@@ -55,6 +57,17 @@ def open_run(
     if is_corrected:
         listener(Note("note: this version reads the problems differently, so the stored samples are judged again"))
     return store
+
+
+def check_resumable(output: Path, identity: JSONObject, spec: RunSpec, problems: ProblemSet) -> None:
+    """Raise the error that `open_run` would raise for a stored run with other settings. Nothing is written."""
+    if spec.fresh:
+        return
+    files = RunFiles.of(output)
+    with store_errors(output):
+        earlier = earlier_problems(files, read_identity(files), problems, spec)
+        rejudge = spec.rejudge or (earlier is not None and earlier.are_corrected)
+        resumed_identity(files, json.loads(encode_document(identity)), _Reconcile(earlier, rejudge, ()))
 
 
 @dataclass(frozen=True, slots=True)

@@ -133,6 +133,21 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
     return progress
 
 
+def peek(files: RunFiles) -> StoredProgress:
+    """The judged and the waiting samples that `resume` would find. It only reads, so the run may be in progress."""
+    progress = StoredProgress()
+    for _, line in decode_lines(files.samples, JudgedLine.read):
+        if line is not None and line.outcome is not Outcome.JUDGE_ERROR:
+            progress.judged.add((line.problem_id, line.index))
+        elif line is not None and line.error is None:
+            progress.waiting.add((line.problem_id, line.index))
+    for _, generated in decode_lines(files.generated, decode_generated):
+        if generated is not None and generated.sample.error is None:
+            progress.waiting.add(generated.sample.key)
+    progress.waiting = SampleKeys(progress.waiting - progress.judged)
+    return progress
+
+
 def requeue_judged(files: RunFiles) -> None:
     """Queue every text of a run for a new verdict, and keep the old verdicts in a backup. The run has to be locked.
 

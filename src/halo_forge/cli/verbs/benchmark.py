@@ -54,13 +54,14 @@ Exit status: 0 every sample was judged, 2 a mistake in the command or its files,
 class RunOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions, JudgingOptions, OutputOptions):
     """The options of ``benchmark run``."""
 
-    COMMON = ("model", "prompts", "samples", "limit", "max_tokens", "output", "html", "config")
+    COMMON = ("model", "prompts", "samples", "limit", "max_tokens", "output", "html", "config", "dry_run")
 
     context: typer.Context
     config: Annotated[
         str | None,
         options.path_option(metavar="FILE", help="Read options from a TOML file. Those given here take precedence."),
     ] = None
+    dry_run: options.DryRun = False
 
 
 SUITE_HELP = """\
@@ -98,6 +99,7 @@ class SuiteOptions(Options):
     html: options.Html = None
     fresh: options.Fresh = False
     rejudge: options.Rejudge = False
+    dry_run: options.DryRun = False
 
 
 SCORE_HELP = """\

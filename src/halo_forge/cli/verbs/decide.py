@@ -40,7 +40,7 @@ command or its files, 3 samples are missing, 130 stopped.
 class DecideOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions, JudgingOptions, OutputOptions):
     """The options of ``benchmark decide``. They apply to both models."""
 
-    COMMON = ("model", "prompts", "margin", "require", "max_samples", "output", "html")
+    COMMON = ("model", "prompts", "margin", "require", "max_samples", "output", "html", "dry_run")
     LEFT_OUT: ClassVar = {
         "samples": "the plan of the interim analyses sets it, up to --max-samples",
         "shard": "each interim analysis needs all samples so far",
@@ -68,6 +68,7 @@ class DecideOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions,
         float | None, typer.Option(metavar="POINTS", help="A difference that does not matter, in percentage points.")
     ] = None
     require: options.Require = None
+    dry_run: options.DryRun = False
     max_samples: Annotated[
         int | None, typer.Option(metavar="N", help="The most samples for each problem.", show_default="20")
     ] = None

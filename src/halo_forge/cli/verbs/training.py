@@ -203,9 +203,11 @@ class FullOptions(RaftOptions):
         "control",
         "output",
         "html",
+        "dry_run",
     )
 
     prompts: Annotated[str, options.PROMPTS] = "demo"
+    dry_run: options.DryRun = False
     output: Annotated[str | None, _FULL_DIRECTORY] = None
     train_prompts: Annotated[
         str | None,

@@ -131,10 +131,15 @@ class Environment:
                 os.replace(wheel, self.wheels / wheel.name)  # so that no other process finds half of it
 
     def _fill(self, directory: Path, tick: Tick) -> None:
-        if importlib.util.find_spec("rattler") is None:
-            raise ToolchainError(f"building environments needs py-rattler; run: {pip_install('halo-forge[swe-bench]')}")
+        require_rattler()
         # A child, because a kill of halo-forge has to end pip too, and because rattler can't be interrupted.
         command = python_module("halo_forge.dependencies.swe_bench.build", str(directory))
         done = run_child(command, tick, stdin=json.dumps(asdict(self.pins)).encode())
         if done.returncode != 0:
             raise DependencyError(f"the environment ({self.version}) can't be built: {last_line(done.stderr)[:300]}")
+
+
+def require_rattler() -> None:
+    """Raise `ToolchainError` if the package that builds environments is not installed."""
+    if importlib.util.find_spec("rattler") is None:
+        raise ToolchainError(f"building environments needs py-rattler; run: {pip_install('halo-forge[swe-bench]')}")

@@ -84,6 +84,7 @@ class LlamaCppEngine:
         self._build = build = library.build() if build is None else build
         gpus = () if options.gpu_layers == 0 else used_gpus(build.gpus)
         self.on_processors = not gpus
+        self.device = " and ".join(gpu.name for gpu in gpus) or "CPU"
         if settings.agent is not None and self.on_processors:
             self._options = options.for_long_prompts()
         cache_scale = CACHE_BYTES[options.cache_type or "f16"] / CACHE_BYTES["f16"]

@@ -62,6 +62,7 @@ class OpenAIEngine:
         longest_answer: int | None = None,
         chosen: Mapping[str, str] | None = None,
         has_others: bool = False,
+        dry_run: bool = False,
     ) -> None:
         """Connect to the server and find the model.
 
@@ -70,13 +71,15 @@ class OpenAIEngine:
             longest_answer: tokens of the longest answer, if problems override `settings`; by default from `settings`.
             chosen: see `halo_forge.models.registry.EngineRequest.chosen`.
             has_others: whether the run has other servers. If so, the engine gives up on this one sooner.
+            dry_run: whether no request for text may be sent, not even to test the model's name.
         """
         style = style_of(settings, PromptStyle.CHAT)
         answer = settings.max_total_tokens if longest_answer is None else longest_answer
         if retry is None:
             retry = RetryPolicy(_BASE_TIMEOUT_S + _TIMEOUT_PER_TOKEN_S * answer)
             retry = replace(retry, max_outage_s=_OUTAGE_WITH_OTHERS_S) if has_others else retry
-        model = _ask_with_short_retries(address, key, lambda client: servers.find_served_model(client, address, style))
+        find = partial(servers.find_served_model, address=address, style=style, dry_run=dry_run)
+        model = _ask_with_short_retries(address, key, find)
         self.settings = servers.accepted_settings(settings, style, model)
         form = RequestFormat.of(model, style)
         form.chosen(self.settings)  # raises for settings that the server is known to ignore

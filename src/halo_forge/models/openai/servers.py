@@ -29,7 +29,7 @@ _log = logging.getLogger(__name__)
 _SHOWN_MODELS = 20
 NOT_FOUND = (404, 405, 501)
 _UNAUTHORIZED = (401, 403)
-_PAYMENT_REQUIRED = 402
+_NO_VALID_KEY, _PAYMENT_REQUIRED = 401, 402
 FEW_TOKENS = 16  # some models refuse a lower limit
 _ANSWER_ANY_NAME = (LLAMACPP.owned_by, "organization_owner", "koboldcpp")  # the second is LM Studio
 _SERVER_KEYS = ("id", "owned_by", "type", "display_name")  # keys of a listed model that show the kind of server
@@ -64,18 +64,20 @@ def accepted_settings(settings: SamplingSettings, style: PromptStyle, model: Ser
     return replace(settings, protocol=protocol.without_start)
 
 
-async def find_served_model(client: ServerClient, address: Address, style: PromptStyle) -> ServedModel:
-    """Find the requested model and the kind of server."""
+async def find_served_model(
+    client: ServerClient, address: Address, style: PromptStyle, *, dry_run: bool = False
+) -> ServedModel:
+    """Find the requested model and the kind of server. A dry run does not test a model that is not listed."""
     cards: list[dict[str, Any]] = []
     unreachable: ModelError | None = None
     try:
         cards = await _list_models(client)
     except RequestRejected as rejected:
-        if address.model is None:
+        if address.model is None or (dry_run and rejected.status == _NO_VALID_KEY):
             raise rejection_error(rejected, address.base, None) from rejected
     except EngineError as error:
         unreachable = ModelError(f"{error}; start the server, or correct its address")
-        if address.model is None:
+        if address.model is None or dry_run:
             raise unreachable from error
     answered_as = None
     if address.model is None:
@@ -84,7 +86,11 @@ async def find_served_model(client: ServerClient, address: Address, style: Promp
         card = listed
     else:
         try:
-            answered_as = await _send_test_request(client, address.model, style)
+            if dry_run:
+                hint = did_you_mean(address.model, [card["id"] for card in cards])
+                _log.warning("the server does not list '%s'%s; only a real run tests that name", address.model, hint)
+            else:
+                answered_as = await _send_test_request(client, address.model, style)
         except RequestRejected as rejected:
             is_wrong_name = rejected.status not in (400, 422) or address.model in rejected.message
             if is_wrong_name and not rejected.asks_for_responses_api:

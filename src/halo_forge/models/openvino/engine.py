@@ -13,6 +13,7 @@ was found to give different texts for quantised weights.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 import openvino
@@ -53,8 +54,9 @@ class OpenVinoEngine(DecoderEngine):
         source: str | None = None,
         slots: int | None = None,
         longest_answer: int | None = None,
+        dry_run: bool = False,
     ) -> None:
-        """Export the model if it is not in the cache. The graph is loaded with the first sample.
+        """Export the model if it is not in the cache, except in a dry run. The graph is loaded with the first sample.
 
         The arguments are those of `TransformersEngine`.
         """
@@ -65,13 +67,16 @@ class OpenVinoEngine(DecoderEngine):
         tokenizer = read_prompt_tokenizer(weights, settings, path)
         version = f"{openvino.get_version()}, cpu float32"
         info = weights.info(path, name, source, "openvino", version, deterministic=True)
-        graph_directory = exported(weights, str(info.sha256), lambda made, tokens: Graph(made).logits(tokens))
+        graph = cache(lambda: exported(weights, str(info.sha256), lambda made, tokens: Graph(made).logits(tokens)))
+        if not dry_run:
+            graph()  # now, because another engine takes over if the export is wrong
+        self.context_length = context_of(config)
         longest = max_sequence_length(longest_prompt // 2, settings, longest_answer)  # assumes two bytes per token
         super().__init__(
             info,
             tokenizer,
             settings,
-            lambda: _OpenVinoDecoder(Graph(graph_directory), context_of(config), longest, slots),
+            lambda: _OpenVinoDecoder(Graph(graph()), context_of(config), longest, slots),
         )
 
 

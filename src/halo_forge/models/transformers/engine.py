@@ -74,6 +74,7 @@ class TransformersEngine(DecoderEngine):
         version = f"{transformers.__version__}, torch {torch.__version__}, {device} {chosen}"
         info = weights.info(path, name, source, "transformers", version)
         self.on_processors = device == "cpu"
+        self.device, self.context_length = device, context_of(config)
         longest = max_sequence_length(longest_prompt // 2, settings, longest_answer)  # assumes two bytes per token
         super().__init__(
             info,

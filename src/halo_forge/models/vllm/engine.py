@@ -99,7 +99,7 @@ class VllmEngine:
             **given,
         }
         self._adapter = str(weights.top) if weights.adapters else None
-        self._device = device
+        self.device = device
         self._may_lower_sequences = "max_num_seqs" not in given
         self._path = path
         self.settings = settings
@@ -129,7 +129,7 @@ class VllmEngine:
     def close(self) -> None:
         if self._process is not None:
             parallel = self._arguments.keys() & {"tensor_parallel_size", "pipeline_parallel_size"}
-            alone = self._device == "cpu" and not parallel  # a single process can simply be killed
+            alone = self.device == "cpu" and not parallel  # a single process can simply be killed
             self._process.close(0.0 if alone else END_S)
             self._process = None
 
@@ -137,7 +137,7 @@ class VllmEngine:
         """Start vLLM and load the model; ``None`` if that was cancelled."""
         sampling = {"ignore_eos": True, "stop_token_ids": sorted(self.tokenizer.eos_token_ids)}  # only these end a text
         opening = {"arguments": self._arguments, "sampling": sampling, "adapter": self._adapter}
-        process = VllmProcess(opening, _environment(self._device))
+        process = VllmProcess(opening, _environment(self.device))
         with contextlib.ExitStack() as on_failure:
             on_failure.callback(process.close, 0.0)
             while (message := process.receive(POLL_S)) is None:

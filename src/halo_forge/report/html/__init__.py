@@ -11,7 +11,7 @@ The browser gets ``page.html.j2``, ``style.css`` and ``app/``. Text from a model
 compressed data, and the page's script inserts it as text nodes, never as markup. The two samples on the page of a RAFT
 run are escaped. If that ever fails, the CSP still blocks all other scripts and all requests.
 
-Limits: browsers older than Chrome 80, Firefox 113 and Safari 16.4 (2023) show everything except the samples.
+Limits: browsers older than Chrome 80, Firefox 113 and Safari 16.4 show everything except the samples.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ import jinja2
 from markupsafe import Markup
 
 from halo_forge import __version__
+from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.report.comparison_text import Cell
 from halo_forge.report.escaping import printable
@@ -75,7 +76,7 @@ def _page(
         undefined=jinja2.StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
-        finalize=lambda value: printable(value) if isinstance(value, str) and not isinstance(value, Markup) else value,
+        finalize=_shown,
     )
     environment.policies["json.dumps_kwargs"] = {"separators": (",", ":")}
     environment.tests["cell"] = lambda value: isinstance(value, Cell)
@@ -83,13 +84,25 @@ def _page(
         colour=colour,
         content=content,
         index=index,
-        blocks=Markup("\n".join(blocks)),  # base64 only, so it needs no escaping
-        style=Markup(style),
-        script=Markup(script),
+        blocks=_Verbatim("\n".join(blocks)),  # base64 only, so it needs no escaping
+        style=_Verbatim(style),
+        script=_Verbatim(script),
         policy=_policy(style, script),
         version=__version__,
     )
     return text.encode("utf-8", "replace")
+
+
+class _Verbatim(Markup):
+    """Code or encoded data, in which nothing may be replaced."""
+
+
+def _shown(value: object) -> object:
+    """A value as the page shows it: printable, and without the user's home directory."""
+    if not isinstance(value, str) or isinstance(value, _Verbatim):
+        return value
+    public = without_home(str(value))
+    return Markup(public) if isinstance(value, Markup) else printable(public)
 
 
 def _policy(style: str, script: str) -> str:

@@ -30,7 +30,7 @@ from halo_forge.report.terminal import format_interval, format_percent
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence
-from halo_forge.results.tries import first_try
+from halo_forge.results.tries import first_try, solved_in_any_try
 from halo_forge.types import Estimate, Outcome
 
 _LONGEST_SETTING = 160
@@ -47,6 +47,7 @@ class Content:
         warnings: reasons to doubt the numbers; shown in red.
         remarks: notes for readers of the numbers.
         notes: notes for readers of the samples.
+        after_samples: the sections that follow the list of samples. `sections` come before it.
         settings: how the results were created. Rows in which they differ are marked.
     """
 
@@ -65,6 +66,7 @@ class Content:
     warnings: Sequence[str] = ()
     remarks: Sequence[str] = ()
     notes: Sequence[str] = ()
+    after_samples: Sequence[Section] = ()
 
 
 def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Sequence[str]) -> Content:
@@ -79,12 +81,14 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     only = f"{names[0]} on {problems}" if isinstance(problems, str) else names[0]
     gaps = [(name, gap) for name, evidence in zip(names, evidences, strict=True) for gap in evidence.gaps]
     sections = (
+        outcome_section(results_by_model(comparison), evidences),
         _tries(rows),
         episode_section([row.result for row in rows]),
-        _curves(comparison),
-        outcome_section(results_by_model(comparison), evidences),
-        resource_section(comparison),
+    )
+    after_samples = (
         _categories(comparison),
+        _curves(comparison),
+        resource_section(comparison),
         effort_section(rows, evidences),
         hardware_section(rows),
     )
@@ -102,6 +106,7 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         notes=[*(f"{name}: {gap}" if several else gap for name, gap in gaps), *cuts],
         models=names,
         sections=[section for section in sections if section is not None],
+        after_samples=[section for section in after_samples if section is not None],
         settings=list(setting_rows([dict(flat_settings(row.result.run)) for row in rows])),
     )
 
@@ -136,8 +141,14 @@ def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
         unknown = Cell(UNKNOWN, f"needs {k} samples a problem")
         yield f"pass@{k}", unknown if estimate.value is None else rate_cell(estimate)
     yield from ((name, rate_cell(estimate)) for name, estimate in row.metrics.items())
+    result = first_try(row.result)
+    solved_later = solved_in_any_try(result)
+    if solved_later is not None:
+        yield f"pass after {result.most_tries} tries", rate_cell(result.rates[f"pass_after_{result.most_tries}"])
     yield "compile rate", rate_cell(row.compile_rate)
-    if row.solved is not None and row.total is not None:
+    if solved_later is not None:
+        yield "solved", Cell(f"{solved_later} of {row.total}", f"problems; {result.solved} at the first try")
+    elif row.solved is not None and row.total is not None:
         yield "solved", Cell(f"{row.solved} of {row.total}", "problems, by any sample")
 
 
@@ -192,18 +203,19 @@ def _tries(rows: Sequence[Row]) -> Section | None:
 
 def _curves(comparison: Comparison) -> Section | None:
     drawn = curves(comparison)
-    chart = charts.pass_at_k_chart(drawn)
-    if not chart:
-        return None
     ks = sorted({k for curve in drawn for k in curve.points})
+    if len(ks) < 2:  # the top of the page has this number
+        return None
     if len(ks) > _MOST_IN_TABLE:
         ks = sorted({ks[round(i * (len(ks) - 1) / (_MOST_IN_TABLE - 1))] for i in range(_MOST_IN_TABLE)})
     unknown = Estimate(None, None, None, 0, 0)
     table: Table = [
         {"": curve.name, **{f"pass@{k}": rate_cell(curve.points.get(k, unknown)) for k in ks}} for curve in drawn
     ]
-    note = "The chance that at least one of k samples is right. Bands: 95% intervals for new problems of this kind."
-    return Section("curves", "pass@k", [chart], note, table, has_model_colours=True)
+    note = "The chance that at least one of k samples is right, with 95% intervals for new problems of this kind."
+    if len(ks) < charts.FEWEST_POINTS:
+        return Section("curves", "pass@k", note=note, table=table, open_table=True)
+    return Section("curves", "pass@k", [charts.pass_at_k_chart(drawn)], note, table, has_model_colours=True)
 
 
 def outcome_section(results: Sequence[Result], evidences: Sequence[ResultEvidence]) -> Section | None:
@@ -216,11 +228,12 @@ def outcome_section(results: Sequence[Result], evidences: Sequence[ResultEvidenc
     for bar in bars:
         counts = {name: bar.counts.get(outcome, 0) for outcome, name in present.items()}
         table.append({"": bar.name, **{name: Cell(f"{n:,}", f"{n / bar.total:.1%}") for name, n in counts.items()}})
+    has_tries = any(count.tries for result in results for count in (first_try(result).problems or {}).values())
     return Section(
         "outcomes",
         "Outcomes",
         [charts.outcome_chart(bars)],
-        "How the samples were judged.",
+        "How the first tries were judged." if has_tries else "How the samples were judged.",
         table,
         legend=[(f"o-{outcome.value}", name) for outcome, name in present.items()],
     )

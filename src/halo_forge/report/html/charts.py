@@ -21,6 +21,7 @@ from halo_forge.report.resource_text import format_amount
 from halo_forge.report.terminal import OUTCOME_MEANINGS, format_interval, format_percent
 from halo_forge.types import Estimate
 
+FEWEST_POINTS = 5  # with fewer, a table says the same in less room
 _WIDTH, _HEIGHT = 480, 300
 _LEFT, _RIGHT, _TOP, _BOTTOM = 46, 14, 24, 40
 _COLOURS = 8
@@ -196,9 +197,9 @@ def trade_off_chart(trade_off: TradeOff, names: Sequence[str], score: str) -> Ma
 
 
 def line_chart(title: str, lines: Sequence[Line], x_label: str, most: float = math.inf) -> Markup:
-    """A line chart whose y axis runs from 0 to at most `most`; empty if no line has two points."""
+    """A line chart whose y axis runs from 0 to at most `most`; empty if no line has `FEWEST_POINTS`."""
     shown = [line for line in lines if len(line.points) > 1]
-    if not shown:
+    if all(len(line.points) < FEWEST_POINTS for line in shown):
         return Markup("")
     xs = [x for line in shown for x, _ in line.points]
     frame = _Frame(0.0, max(xs), _round_up(max(y for line in shown for _, y in line.points), most))

@@ -37,10 +37,9 @@ _SERIES_TITLES = {
 def resource_section(compared: Comparison | Leaderboard) -> Section | None:
     """The score against size, memory, speed, energy and cost; ``None`` if the models differ in none of them."""
     names, table = model_names(compared), resource_table(compared)
-    drawn = [
-        charts.trade_off_chart(one, names, score_title(compared)) for one in compared.trade_offs if one.is_a_choice
-    ]
-    note = "A filled dot, and * in the table: no other model beats this one in both."
+    choices = [one for one in compared.trade_offs if one.is_a_choice and len(one.points) >= charts.FEWEST_POINTS]
+    drawn = [charts.trade_off_chart(one, names, score_title(compared)) for one in choices]
+    note = f"{'A filled dot, and * in the table' if drawn else '*'}: no other model beats this one in both."
     return _section("resources", "Score against cost", drawn, table, note=note, open_table=True)
 
 
@@ -95,7 +94,7 @@ def _effort(row: Row) -> Iterator[tuple[str, str]]:
 def _histogram(rows: Sequence[Row], found: Sequence[Sequence[float]]) -> list[charts.Line]:
     """The share of each result's samples in each bin, as a step line."""
     everything = sorted(itertools.chain(*found))
-    if not everything:
+    if max(map(len, found), default=0) < _BINS:  # most bins would be empty
         return []
     width = everything[min(len(everything) - 1, math.ceil(_MOST_SHOWN * len(everything)))] / _BINS
     if width <= 0:

@@ -23,7 +23,6 @@ def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence],
             Section(f"scores-{number}", next(iter(table[0])), table=table, keyed=True, open_table=True)
             for number, table in enumerate(further, 2)
         ),
-        resource_section(board),
         outcome_section(results_by_model(board), evidences),
     )
     settings = [
@@ -51,6 +50,7 @@ def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence],
         notes=[*gaps, *cuts],
         models=board.models,
         sections=[section for section in sections if section is not None],
+        after_samples=[] if (resources := resource_section(board)) is None else [resources],
         settings=list(setting_rows(settings)),
     )
 

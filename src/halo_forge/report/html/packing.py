@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from itertools import accumulate, chain
 from typing import Any
 
+from halo_forge._util.privacy import without_home
 from halo_forge._util.truncate import CUT, truncate
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.problems.jsonl import StoredProblem
@@ -26,6 +27,7 @@ from halo_forge.report.chart_data import results_by_model
 from halo_forge.report.html.episodes import episode_fields
 from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence, StoredAnswer
+from halo_forge.results.tries import first_try
 from halo_forge.types import JSONObject, Outcome
 
 LARGEST_BYTES = 28_000_000  # for all blocks; the rest of the page is small
@@ -54,7 +56,7 @@ def pack(
 ) -> Packed:
     """Pack all problems with their samples, the first result's problems first. `evidences` has one entry per row."""
     answers = [_by_problem(evidence) for evidence in evidences]
-    results = results_by_model(comparison)
+    results = [first_try(result) for result in results_by_model(comparison)]
     by_result = (result.problems or {} for result in results)
     names = list(dict.fromkeys(chain(*by_result, *answers)))
     tasks = {name: next((e.tasks[name] for e in evidences if name in e.tasks), None) for name in names}
@@ -65,7 +67,7 @@ def pack(
     }
     if not any(answers):
         return Packed(index, (), ())
-    contents = [_content(tasks[name], [found.get(name, []) for found in answers]) for name in names]
+    contents = [without_home(_content(tasks[name], [found.get(name, []) for found in answers])) for name in names]
     return _fitted(index, contents, largest)
 
 
@@ -81,14 +83,19 @@ def _by_problem(evidence: ResultEvidence) -> dict[str, list[StoredAnswer]]:
 def _entry(
     name: str, task: StoredProblem | None, results: Sequence[Result], answers: Sequence[dict[str, list[StoredAnswer]]]
 ) -> JSONObject:
-    """One problem's entry in the page's index: each result's counts, and a letter for the outcome of each sample."""
+    """One problem's entry in the page's index: each result's counts, and a letter for the outcome of each sample.
+
+    Both describe the first try. ``later`` has the number of samples that passed in a later one.
+    """
     counts = [(result.problems or {}).get(name) for result in results]
     category = next((count.category for count in counts if count is not None and count.category), None)
     repaired = [
         [position for position, one in enumerate(found.get(name, ())) if _is_repaired(one)] for found in answers
     ]
+    later = [0 if count is None else sum(one.c for one in count.tries.values()) for count in counts]
     return {
         **({"repaired": repaired} if any(repaired) else {}),
+        **({"later": later} if any(later) else {}),
         "id": name,
         "category": category,
         "language": None if task is None else task.language,
@@ -108,6 +115,7 @@ def _content(task: StoredProblem | None, answers: Sequence[Sequence[StoredAnswer
             "prompt": task.prompt,
             "difficulty": task.difficulty,
             "tests": task.tests,
+            "original": task.original,
             "cases": [[case.stdin, case.expected_output] for case in task.cases],
             "casesLeftOut": task.cases_left_out,
         }

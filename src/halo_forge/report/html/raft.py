@@ -75,6 +75,12 @@ def _verdicts(run: RaftRun) -> Iterator[tuple[str | None, str]]:
 def _sections(run: RaftRun) -> Iterator[Section]:
     note = "Loss: mean of the first and of the last steps. Gradient norm: the median, before clipping."
     yield Section("cycles", "Cycles", note=note, table=cycle_table(run), keyed=True, open_table=True)
+    note = "Of the samples of all cycles so far: how many are trained on, and why the others are not."
+    yield Section("kept", "Kept and dropped", note=note, table=dropped_table(run), open_table=True)
+    if shown := run.cycles[run.chosen_cycle - 1].shown:
+        texts = [(f"{name}, drawn in cycle {n}", text_lines(truncate(text, _LONGEST_TEXT))) for name, n, text in shown]
+        note = f"Two of the samples that cycle {run.chosen_cycle} was trained on."
+        yield Section("samples-kept", "Training examples", note=note, texts=texts)
     yield from _rates(run)
     curves = {
         "Loss": [charts.Line(row.name, list(enumerate(row.training.losses, 1))) for row in run.trainings],
@@ -83,12 +89,6 @@ def _sections(run: RaftRun) -> Iterator[Section]:
     drawn = [chart for title, lines in curves.items() if (chart := charts.line_chart(title, lines, "step"))]
     if drawn:
         yield Section("training", "Training", drawn, legend=_legend([row.name for row in run.trainings]))
-    note = "Of the samples of all cycles so far: how many are trained on, and why the others are not."
-    yield Section("kept", "Kept and dropped", note=note, table=dropped_table(run), open_table=True)
-    if shown := run.cycles[run.chosen_cycle - 1].shown:
-        texts = [(f"{name}, drawn in cycle {n}", text_lines(truncate(text, _LONGEST_TEXT))) for name, n, text in shown]
-        note = f"Two of the samples that cycle {run.chosen_cycle} was trained on."
-        yield Section("samples-kept", "Training examples", note=note, texts=texts)
 
 
 def _rates(run: RaftRun) -> Iterator[Section]:

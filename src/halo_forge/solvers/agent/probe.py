@@ -23,15 +23,21 @@ _QUESTIONS = (
 )
 
 
+def tool_advice(engine: Engine) -> str:
+    """What to do if the engine's tool calls do not work. Raises `ModelError` if it has none at all."""
+    advice = agent_support(engine).tool_advice
+    if advice is None:
+        raise ModelError(f"engine {engine.info.engine} has no tool calls; add --agent-format text")
+    return advice
+
+
 def check_tool_calls(engine: Engine, cancel: threading.Event) -> None:
     """Ask for a tool call until the engine returns a valid one, whatever its command.
 
     Raises:
         ModelError: it returns none. Each episode would then end at once, and count as the model's failure.
     """
-    advice = agent_support(engine).tool_advice
-    if advice is None:
-        raise ModelError(f"engine {engine.info.engine} has no tool calls; add --agent-format text")
+    advice = tool_advice(engine)
     for number, question in enumerate(_QUESTIONS):
         prompt = Prompt("a test of tool calls", (Message("user", question),), tools=(BASH,), seed=number)
         reply = _ask(engine, prompt, cancel)
@@ -49,6 +55,11 @@ def check_context(engine: Engine, cancel: threading.Event) -> int | None:
     """The engine's context. Warns if it is short, or if a server does not say."""
     if agent_support(engine).tells_context_later:
         _ask(engine, Prompt("a test of the context", (Message("user", "Reply with OK."),)), cancel)
+    return stated_context(engine)
+
+
+def stated_context(engine: Engine) -> int | None:
+    """Like `check_context`, but without asking the model."""
     context = agent_support(engine).context
     if context is None and engine.info.engine == "openai":
         _log.warning("the server does not say how long its context is; an agent needs about %d tokens", _ENOUGH_CONTEXT)

@@ -28,9 +28,16 @@ async function unpack(base64) {
 
 const keyOf = (model) => "key m" + (model % 8) + (model < 8 ? "" : " again");
 const counted = (number, word) => number.toLocaleString("en") + " " + word + (number === 1 ? "" : "s");
+const passedLater = (problem, model) => problem.later?.[model] ?? 0;
+/** The share of a result's samples that passed in any try. */
 const rateOf = (problem, model) => {
   const count = problem.counts[model];
-  return count ? count[0] / count[1] : null;
+  return count ? (count[0] + passedLater(problem, model)) / count[1] : null;
+};
+const passedWords = (problem, model) => {
+  const [passed, samples] = problem.counts[model];
+  const later = passedLater(problem, model);
+  return `${passed} of ${samples} passed` + (later ? ` at the first try, ${later} more later` : "");
 };
 
 function complain(error) {

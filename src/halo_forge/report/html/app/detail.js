@@ -33,13 +33,22 @@ async function render() {
   if (shown.number !== number) return; // the user has opened another problem
   const focus = dialog.contains(document.activeElement) ? document.activeElement.dataset.role : undefined;
   const models = index.models.map((_, model) => model).filter((model) => problem.outcomes[model].length);
+  const original = texts?.task?.original;
+  const task = taskParts(texts && texts.task, problem.language ?? "", texts?.answers.flat().every((answer) => answer.episode));
   dialog.replaceChildren(
     heading(number, problem),
-    ...taskParts(texts && texts.task, problem.language ?? "", texts?.answers.flat().every((answer) => answer.episode)),
+    ...task,
     texts ? "" : make("p", { class: "note" }, "The texts of this problem are not in this file."),
-    make("div", { class: "columns" }, ...models.map((model) => column(problem, model, at[model], texts))),
+    make("div", { class: "columns" }, original ? originalColumn(original, problem.language) : "",
+      ...models.map((model) => column(problem, model, at[model], texts))),
   );
   if (focus) dialog.querySelector(`[data-role="${focus}"]`)?.focus();
+}
+
+/** The function as the repository has it. Its prompt is mostly the rest of its file, and stays closed. */
+function originalColumn(original, language) {
+  return make("section", { class: "column", "aria-label": "Original" },
+    make("h3", {}, "The original function"), box("Original function", coloured(original, language ?? ""), "code"));
 }
 
 function heading(number, problem) {
@@ -50,14 +59,14 @@ function heading(number, problem) {
     click: () => byId("detail").close() }, "Close");
   const about = [problem.category, problem.language].filter(Boolean).join(" · ");
   return make("div", { class: "detail-head" },
-    make("h2", { id: "detail-title" }, ...visible(problem.id), make("small", {}, ...visible(about))),
+    make("h2", { id: "detail-title" }, ...nameNodes(problem.id), make("small", {}, ...visible(about))),
     make("div", { class: "buttons" }, go(-1, "Previous", "back"), go(1, "Next", "on"), close));
 }
 
 function taskParts(task, language, isOfAgents) {
   if (!task) return [];
   // An agent never gets this prompt; its episode has its own.
-  const parts = isOfAgents ? [] : [make("details", { open: true }, make("summary", {}, "Prompt"), box("Prompt", answerNodes(task.prompt, language, false)))];
+  const parts = isOfAgents ? [] : [make("details", { open: !task.original }, make("summary", {}, "Prompt"), box("Prompt", answerNodes(task.prompt, language, false)))];
   if (task.tests) parts.push(make("details", {}, make("summary", {}, "Tests"), box("Tests", coloured(task.tests, language))));
   if (task.cases.length || task.casesLeftOut) parts.push(casesPart(task));
   return parts;
@@ -80,7 +89,7 @@ function column(problem, model, position, texts) {
   const count = problem.counts[model];
   const part = make("section", { class: "column", "aria-label": index.models[model] },
     make("h3", {}, make("i", { class: keyOf(model) }), ...visible(index.models[model]),
-      make("small", {}, count ? `${count[0]} of ${count[1]} passed` : "")),
+      make("small", {}, count ? passedWords(problem, model) : "")),
     picker(letters, model, position, answer));
   if (answer?.later) part.append(conversation([{ ...answer, letter }, ...answer.later], texts.task, problem.language));
   else part.append(outcomeLine(letter, answer?.episode), ...(answer ? answerParts(answer, texts.task, problem.language) : []));
@@ -132,7 +141,9 @@ function picker(letters, model, position, answer) {
 function answerParts(answer, task, language) {
   if (answer.episode) return episodeParts(answer, task);
   const title = { completion: "Answer (continues where the prompt ends)", patch: "Patch" }[answer.form] ?? "Answer";
-  return [facts(answer), ...verdictParts(answer, task), make("h4", {}, title), answerBox(answer, language)];
+  const text = [make("h4", {}, title), answerBox(answer, language)];
+  const judged = [facts(answer), ...verdictParts(answer, task)];
+  return task?.original ? [...text, ...judged] : [...judged, ...text];
 }
 
 function verdictParts(answer, task) {

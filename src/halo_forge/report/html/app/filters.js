@@ -3,7 +3,7 @@
 const wanted = { outcomes: new Set(), text: "", category: "", kind: "all", order: "given" };
 let hits = null; // by problem: true (all its samples) or, by model, a set of positions; null without a text
 
-const solvedBy = (problem, model) => problem.counts[model] !== null && problem.counts[model][0] > 0;
+const solvedBy = (problem, model) => rateOf(problem, model) > 0;
 const known = (problem) => index.models.map((_, model) => model).filter((model) => problem.counts[model] !== null);
 const ratesOf = (problem) => known(problem).map((model) => rateOf(problem, model));
 const KINDS = {

@@ -25,8 +25,8 @@ function row(number) {
   const problem = index.problems[number];
   const about = [problem.category, problem.language].filter(Boolean).join(" · ");
   const title = problem.outcomes.some(Boolean)
-    ? make("button", { type: "button", class: "open", "data-problem": String(number) }, ...visible(problem.id))
-    : make("span", {}, ...visible(problem.id));
+    ? make("button", { type: "button", class: "open", "data-problem": String(number) }, ...nameNodes(problem.id))
+    : make("span", {}, ...nameNodes(problem.id));
   return make("li", {}, make("div", { class: "who" }, title, make("small", {}, ...visible(about))),
     make("div", { class: "strips" }, ...index.models.map((_, model) => strip(number, problem, model))));
 }
@@ -43,10 +43,11 @@ function strip(number, problem, model) {
     "data-problem": String(number), "data-model": String(model), "data-position": String(position),
   }, glyphOf(letter)));
   const more = problem.outcomes[model].length - cells.length;
-  const label = count ? `${name}: ${count[0]} of ${count[1]} samples passed` : `${name}: not judged`;
+  const label = count ? `${name}: ${passedWords(problem, model)}` : `${name}: not judged`;
   return make("div", { class: "strip", role: "group", "aria-label": label },
     index.models.length > 1 ? make("i", { class: keyOf(model), title: name }) : "",
-    make("span", { class: "rate" }, words), make("span", { class: "cells" }, ...cells, more > 0 ? `+${more}` : ""));
+    make("span", { class: "rate" }, words), make("span", { class: "cells" }, ...cells, more > 0 ? `+${more}` : ""),
+    passedLater(problem, model) ? make("span", { class: "later" }, `+${passedLater(problem, model)} in later tries`) : "");
 }
 
 /** Left and right go from cell to cell, up and down from row to row; the tab key goes from row to row too. */

@@ -23,6 +23,11 @@ function visible(text) {
   return nodes;
 }
 
+/** A name as nodes. A line may break after its separators, so that it need not break inside a word. */
+function nameNodes(name) {
+  return name.split(/(?<=[._/:])(?=[^._/:])/).flatMap((part) => [...visible(part), make("wbr", {})]);
+}
+
 /** A text in a box of its own, which the keyboard can scroll. */
 function box(label, nodes, kind = "") {
   return make("pre", { tabindex: "0", role: "region", "aria-label": label, class: kind, dir: "ltr" }, ...nodes);

@@ -1,0 +1,48 @@
+"""How precise pass@1 will be before any sample exists: its interval, and the smallest difference that can be settled.
+
+The interval's width is a bound. The difference is an estimate, because it depends on how much two models disagree.
+"""
+
+from __future__ import annotations
+
+import math
+
+from halo_forge.metrics import wilson_interval
+from halo_forge.plan import Precision
+
+ALPHA = 0.05
+_POWER = 0.8
+# The variance of a problem's difference between two typical models: the part that stays with any number of samples,
+# and the part from sampling once. With one sample each, such models disagree on a quarter of the problems.
+_BETWEEN_MODELS, _FROM_SAMPLING = 0.05, 0.20
+
+
+def precision(benchmark: str, problems: int, samples: int, alpha: float = ALPHA) -> Precision:
+    """The precision with `samples` different samples of each problem, if two models are tested at the level `alpha`."""
+    return Precision(benchmark, problems, half_width(problems), smallest_difference(problems, samples, alpha))
+
+
+def half_width(problems: int) -> float | None:
+    """Half the width of the widest interval of `mean_pass_at_k`: at 50%, if each problem always or never passes."""
+    if problems < 2:
+        return None
+    from scipy.special import stdtrit
+
+    low, high = wilson_interval(0.5, problems, float(stdtrit(problems - 1, 1 - ALPHA / 2)))
+    return (high - low) / 2
+
+
+def smallest_difference(problems: int, samples: int, alpha: float = ALPHA) -> float | None:
+    """The true difference that the paired test finds in 80% of the runs; ``None`` if it would not find any.
+
+    This is `halo_forge.comparison.statistics.Difference.smallest_gap` with an assumed variance. Quantiles of t and a
+    continuity correction of one sample keep it right for few problems, where the exact test is coarse.
+    """
+    if 2 * 0.5**problems > alpha:  # the p-value if one model wins every problem
+        return None
+    from scipy.special import stdtrit
+
+    quantiles = float(stdtrit(problems - 1, 1 - alpha / 2) + stdtrit(problems - 1, _POWER))
+    variance = _BETWEEN_MODELS + _FROM_SAMPLING / samples
+    difference = quantiles * math.sqrt(variance / problems) + 1 / (problems * samples)
+    return difference if difference < 1 else None

@@ -1,0 +1,53 @@
+"""What can be said about a model before it runs: what has to be downloaded, and its device and context."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from halo_forge.models import built_in, hub
+from halo_forge.models.base import Engine, Sampler, agent_support, runs_on_this_cpu
+from halo_forge.models.directories import resolve
+from halo_forge.models.registry import SERVER, ModelSource
+from halo_forge.plan import Download, EnginePlan
+
+
+class _NotCached(Exception):
+    """A hub's model is needed and is not in the cache. The argument is its `Download`."""
+
+
+def missing_download(source: ModelSource) -> Download | None:
+    """The model, or the base of an adapter, if it has to be downloaded. The hub is only asked for sizes.
+
+    Raises:
+        ModelError: the hub does not have it, or refuses it.
+    """
+    if (model := source.built_in) is not None:
+        download = Download(f"model {model.name}", model.size_bytes, str(built_in.cache_directory()))
+        return download if built_in.cached(model) is None else None
+    try:
+        path = source.path if source.hub_id is None else _cached(source.hub_id)
+        if path is not None and path.is_dir():
+            resolve(path, _cached)
+    except _NotCached as missing:
+        found: Download = missing.args[0]
+        return found
+    return None
+
+
+def _cached(hub_id: str) -> Path:
+    if size := hub.missing_bytes(hub_id):
+        raise _NotCached(Download(f"model {hub_id}", size, hub.cache_directory()))
+    return hub.fetch(hub_id)
+
+
+def engine_plan(engine: Engine | Sampler) -> EnginePlan:
+    """The device and the context of an open engine. It may state them as ``device`` and ``context_length``."""
+    name = engine.info.engine
+    if name == SERVER:
+        device = "the server's"
+    else:
+        device = "CPU" if runs_on_this_cpu(engine) else getattr(engine, "device", None)
+    context = getattr(engine, "context_length", None)
+    if context is None and not isinstance(engine, Sampler):
+        context = agent_support(engine).context
+    return EnginePlan(name, device, context)

@@ -1,0 +1,150 @@
+"""The plan of a RAFT run for its user: the runs of all its sampling phases, and how precise the test will be.
+
+Limits: training time is not estimated.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from halo_forge.comparison.precision import half_width, smallest_difference
+from halo_forge.errors import ModelError, pluralise
+from halo_forge.models import gguf
+from halo_forge.models.built_in import cached
+from halo_forge.models.hub import fetch
+from halo_forge.models.preview import engine_plan, missing_download
+from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, find_model, open_engine
+from halo_forge.plan import Download, DryRun, EnginePlan, Precision, RunPlan
+from halo_forge.raft.completion import is_complete
+from halo_forge.raft.plan import Plan, RunPaths
+from halo_forge.raft.split import Split, refuse_trained_on
+from halo_forge.raft.trial import check_enough_steps, checked_model_bytes
+from halo_forge.report.plan_text import format_bytes
+from halo_forge.runs.dry_run import with_downloads
+from halo_forge.runs.inputs import refuse_untrainable
+from halo_forge.runs.outputs import check_writable
+from halo_forge.runs.planning import Workload
+from halo_forge.runs.spec import RunSettings, RunSpec
+from halo_forge.solvers.prompts import longest_prompt
+from halo_forge.store import RunFiles
+from halo_forge.store.resume import StoredProgress, peek
+from halo_forge.types import Problem
+
+_UNOPENED = EnginePlan("auto")
+
+
+def preview(
+    plan: Plan,
+    paths: RunPaths,
+    parts: Split,
+    *,
+    student: EnginePlan = _UNOPENED,
+    teacher: EnginePlan = _UNOPENED,
+    fresh: bool = False,
+) -> DryRun:
+    """The plan of all phases that sample. With `fresh`, their stored samples do not count."""
+
+    def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, **settings: object) -> RunPlan:
+        spec = RunSpec(**settings, model=plan.model, prompts=plan.prompts)
+        workload = Workload(spec, spec.sampling_settings(), [one for one in problems if one.fault is None])
+        return workload.plan(title, output, engine, StoredProgress() if fresh else peek(RunFiles.of(output)))
+
+    def phases() -> Iterator[RunPlan]:
+        shared = plan.settings.given()
+        drawn = shared | {"samples": plan.drawn.samples}
+        tested = shared | {"samples": plan.tested.samples}
+        yield phase("baseline", paths.baseline, parts.test, student, **tested)
+        for number in range(1, plan.cycles + 1):
+            cycle = paths.cycle(number)
+            if number == 1 and plan.teacher is not None:
+                taught = plan.teacher.settings.given() | {"samples": plan.drawn.samples}
+                yield phase("cycle 1: the teacher's samples", cycle.samples, parts.train, teacher, **taught)
+            else:
+                yield phase(f"cycle {number}: samples", cycle.samples, parts.train, student, **drawn)
+            yield phase(f"cycle {number}: dev", cycle.dev, parts.dev, student, **tested | {"tries": 1})
+        yield phase("final", paths.final, parts.test, student, **tested)
+        if plan.control is not None:
+            yield phase("sham", paths.sham_result, parts.test, student, **tested)
+
+    return DryRun(tuple(run for run in phases() if run.problems), _precision(plan))
+
+
+def _precision(plan: Plan) -> tuple[Precision, ...]:
+    """That of the test. Its gain is tested by concept, so problems of one concept count as samples of one problem."""
+    if not plan.test:
+        return ()
+    problems, concepts = len(plan.test), len(set(plan.concepts))
+    samples = (1 if plan.tested.temperature == 0 else plan.tested.samples) * (problems // concepts)
+    return (Precision(plan.prompts, problems, half_width(problems), smallest_difference(concepts, samples)),)
+
+
+def _opened(
+    source: ModelSource, settings: RunSettings, problems: Sequence[Problem]
+) -> tuple[EnginePlan, list[Download]]:
+    """The engine for `source`, opened without its weights if that is possible, and what has to be downloaded."""
+    if (download := missing_download(source)) is not None:
+        return EnginePlan(source.engine), [download]
+    if source.engine not in ENGINES:
+        return EnginePlan(source.engine), []
+    if source.built_in is not None:
+        source = replace(source, path=cached(source.built_in))
+    sampling = settings.sampling_settings()
+    request = EngineRequest(
+        source,
+        sampling,
+        longest_prompt(problems, sampling),
+        None,
+        settings.concurrency,
+        settings.engine_option,
+        dry_run=True,
+    )
+    with contextlib.closing(open_engine(request)) as engine:
+        return engine_plan(engine), []
+
+
+def _student(
+    source: ModelSource, settings: RunSettings, problems: Sequence[Problem]
+) -> tuple[Path | None, EnginePlan, list[Download]]:
+    """The directory of the weights (``None`` until they are downloaded or unpacked), and what `_opened` returns."""
+    refuse_untrainable(source)
+    if (download := missing_download(source)) is not None:
+        return None, EnginePlan(settings.engine), [download]
+    path = source.path if source.built_in is None else cached(source.built_in)
+    if path is not None and path.is_file():
+        return None, EnginePlan(settings.engine, context=gguf.read_header(path).context_length), []
+    base = path or fetch(str(source.hub_id))
+    return base, *_opened(find_model(str(base), settings.engine), settings, problems)
+
+
+def checked_preview(plan: Plan, source: ModelSource, paths: RunPaths, parts: Split, *, fresh: bool) -> DryRun:
+    """The `preview` with engines and downloads, after the checks that need no loaded model.
+
+    `plan.base` is not used, because the weights may not be there yet.
+    """
+    problems = (*parts.train, *parts.dev, *parts.test)
+    base, student, downloads = _student(source, plan.settings, problems)
+    teacher = _UNOPENED
+    if plan.teacher is not None and (fresh or not is_complete(paths.cycle(1).root)):
+        settings = plan.teacher.settings
+        try:
+            teacher, more = _opened(find_model(plan.teacher.model, settings.engine), settings, parts.train)
+        except ModelError as error:
+            raise ModelError(f"--teacher: {error}") from None
+        downloads += more
+    check_writable(paths.root, str(paths.root))
+    check_enough_steps(plan)
+    size = f"of a size that is not known until {source.name} is here as safetensors"
+    if base is not None:
+        plan = replace(plan, base=base)
+        refuse_trained_on(base, plan)
+        size = f"of about {format_bytes(checked_model_bytes(base, paths.root))} each"
+    paths.check(plan, knows_base=base is not None, fresh=fresh)
+    found = preview(plan, paths, parts, student=student, teacher=teacher, fresh=fresh)
+    first, *others = found.runs
+    models = pluralise(plan.cycles + (plan.control is not None), "trained model")
+    return replace(
+        found, runs=(with_downloads(first, downloads), *others), notes=(f"the disk also gets {models} {size}",)
+    )

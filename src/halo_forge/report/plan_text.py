@@ -1,0 +1,146 @@
+"""Words a plan: in full for ``--dry-run``, in two lines before a real run, and as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import asdict
+from pathlib import Path
+
+from halo_forge._util.cache import free_bytes
+from halo_forge._util.privacy import without_home
+from halo_forge.errors import pluralise
+from halo_forge.plan import DryRun, EnginePlan, Precision, RunPlan, total
+from halo_forge.report.escaping import printable
+from halo_forge.types import JSONObject
+
+_UNKNOWN = "not known"
+_LABEL_WIDTH = 12
+_Row = tuple[str, str]
+
+
+def full_text(plan: DryRun) -> str:
+    """The whole plan: a paragraph for each run, and one for all of them."""
+    paragraphs = [[("", run.title), *_run_rows(run)] for run in plan.runs]
+    if len(plan.runs) > 1:
+        paragraphs.append([("", f"all {len(plan.runs)} runs"), ("samples", _samples(plan)), *_token_rows(plan)])
+    paragraphs[-1] += [*_disk_rows(plan), *_precision_rows(plan), *(("note", note) for note in plan.notes)]
+    return "\n\n".join("\n".join(printable(_line(*row)) for row in rows) for rows in paragraphs)
+
+
+def brief_lines(plan: DryRun) -> list[str]:
+    """The plan in two lines, or in one if nothing is tested."""
+    first, *others = plan.runs
+    size = f"{len(plan.runs)} runs" if others else pluralise(first.problems, "problem")
+    cost = "" if plan.cost is None else f"; {_cost(plan)}"
+    lines = [f"plan: {size}, {_samples(plan)}; tokens: {_tokens(plan)}{cost}"]
+    if plan.precision:
+        least = min(plan.precision, key=lambda one: one.problems)
+        where = f" on {least.benchmark}" if len(plan.precision) > 1 else ""
+        lines.append(f"plan: interval{where} {_interval(least)}; settles {_difference(least)}")
+    return lines
+
+
+def to_json(plan: DryRun) -> JSONObject:
+    """The plan with its totals."""
+    totals = {"prompt_tokens": plan.prompt_tokens, "completion_tokens": plan.completion_tokens, "cost": plan.cost}
+    return without_home({"kind": "halo-forge dry run", **totals, **asdict(plan)})
+
+
+def _line(label: str, text: str) -> str:
+    return f"  {label:<{_LABEL_WIDTH}}{text}" if label else text
+
+
+def _run_rows(run: RunPlan) -> Iterator[_Row]:
+    alone = DryRun((run,), ())
+    limits = [f"up to {run.tries} tries each"] if run.tries > 1 else []
+    limits += [f"up to {pluralise(run.max_steps, 'step')} each"] if run.max_steps is not None else []
+    yield "problems", f"{run.problems:,}"
+    yield "samples", ", ".join([_samples(alone), *limits])
+    yield from _token_rows(alone)
+    yield "engine", _engine(run.engine)
+    yield "result", run.output
+    yield from (("WARNING", warning) for warning in run.warnings)
+
+
+def _samples(plan: DryRun) -> str:
+    samples = sum(run.samples for run in plan.runs)
+    generated, judged = sum(run.generated for run in plan.runs), sum(run.judged for run in plan.runs)
+    noun = "episode" if all(run.is_agent for run in plan.runs) else "sample"
+    waiting = f", {generated - judged:,} not judged yet" if generated > judged else ""
+    done = f" ({judged:,} done{waiting}, {samples - generated:,} to generate)" if generated else ""
+    return f"{samples:,} {noun}{'' if samples == 1 else 's'}{done}"
+
+
+def _token_rows(plan: DryRun) -> Iterator[_Row]:
+    yield "tokens", _tokens(plan)
+    if plan.cost is not None:
+        yield "cost", _cost(plan)
+    elif len(plan.runs) == 1 and plan.runs[0].engine.name == "openai":
+        needs = "--price-in and --price-out" if plan.prompt_tokens is not None else "the prices, and the tokens"
+        yield "cost", f"{_UNKNOWN}: it needs {needs}"
+
+
+def _tokens(plan: DryRun) -> str:
+    out, into = plan.completion_tokens, plan.prompt_tokens
+    if out is None and into is None:
+        return _UNKNOWN
+    generated = f"output {_UNKNOWN}" if out is None else f"at most {out:,} out"
+    if into is None:
+        return f"{generated}, input {_UNKNOWN}"
+    is_bound = any(run.is_agent or run.tries > 1 for run in plan.runs)
+    return f"{generated}, {'up to about' if is_bound else 'about'} {int(float(f'{into:.2g}')):,} in"
+
+
+def _cost(plan: DryRun) -> str:
+    assert plan.cost is not None
+    priced = sum(run.cost is not None for run in plan.runs)
+    part = "" if priced == len(plan.runs) else f" for {priced} of the {len(plan.runs)} runs"
+    dollars = f"{plan.cost:.2g}" if 0 < plan.cost < 0.1 else f"{plan.cost:,.2f}"
+    return f"up to about ${dollars}{part}"
+
+
+def _engine(engine: EnginePlan) -> str:
+    context = _UNKNOWN if engine.context is None else f"{engine.context:,} tokens"
+    return f"{engine.name}; device: {engine.device or _UNKNOWN}; context: {context}"
+
+
+def _disk_rows(plan: DryRun) -> Iterator[_Row]:
+    for one in plan.downloads:
+        size = f"size {_UNKNOWN}" if one.size_bytes is None else f"about {format_bytes(one.size_bytes)}"
+        yield "download", f"{one.what}: {size}, into {one.directory} ({_free(one.directory)})"
+    if not plan.downloads:
+        yield "download", "nothing"
+    samples = total(run.disk_bytes for run in plan.runs)
+    size = _UNKNOWN if samples is None else f"up to about {format_bytes(samples)}"
+    yield "disk", f"{size} for the samples ({_free(plan.runs[0].output)})"
+
+
+def _free(path: str) -> str:
+    return f"{format_bytes(free_bytes(Path(path)))} free"
+
+
+def format_bytes(size: int) -> str:
+    """A size with a decimal unit, such as ``98 MB`` or ``4.2 GB``."""
+    if size >= 1e9:
+        return f"{size / 1e9:,.1f} GB"
+    return f"{size / 1e6:.0f} MB" if size >= 1e6 else f"{size / 1e3:.0f} kB"
+
+
+def _precision_rows(plan: DryRun) -> Iterator[_Row]:
+    for one in plan.precision:
+        where = f"{one.benchmark}: " if len(plan.precision) > 1 else ""
+        yield "interval", where + _interval(one)
+        yield "settles", where + _difference(one)
+
+
+def _interval(precision: Precision) -> str:
+    if precision.half_width is None:
+        return "none, with fewer than 2 problems"
+    return f"at most ±{100 * precision.half_width:.1f} pts around pass@1 (95%)"
+
+
+def _difference(precision: Precision) -> str:
+    if precision.smallest_difference is None:
+        return f"no difference between two models, with only {pluralise(precision.problems, 'problem')}"
+    points = 100 * precision.smallest_difference
+    return f"a difference of about {points:.{1 if points < 3 else 0}f} pts or more between two models"

@@ -1,0 +1,73 @@
+"""`dry_run` makes the checks of `halo_forge.runs.execute` and returns the run's plan, without doing the run.
+
+It generates nothing, writes no run, builds no environment and downloads no model. Like `execute`, it opens a sandbox.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from halo_forge._util.cache import free_bytes
+from halo_forge.events import Listener, ignore
+from halo_forge.plan import Download, DryRun, RunPlan
+from halo_forge.runs.from_model import FromModel
+from halo_forge.runs.inputs import ChosenProblems, choose_problems
+from halo_forge.runs.instances import missing_downloads
+from halo_forge.runs.judging import Judging, open_judging
+from halo_forge.runs.outputs import Outputs, check_writable, refuse_inputs
+from halo_forge.runs.spec import RunSpec
+from halo_forge.store import RunFiles
+from halo_forge.store.files import store_errors
+from halo_forge.verifiers.registry import AutoVerifier
+
+
+def dry_run(spec: RunSpec, listener: Listener, cancel: threading.Event) -> DryRun:
+    """The plan of `spec`.
+
+    Raises:
+        UserError: the run could not start.
+    """
+    refuse_inputs(spec.output, spec.inputs)
+    chosen = choose_problems(spec)
+    source = FromModel(spec, chosen, listener, cancel)
+    with open_judging(chosen.problems, spec, listener, cancel, spec.harness, dry_run=True) as judging:
+        run = checked_plan(source, spec, chosen, judging)
+        return DryRun((run,), (source.workload(judging.problems).precision(chosen.problems.name),))
+
+
+def checked_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging) -> RunPlan:
+    """Check a run's model, its files and its stored samples, and return its plan."""
+    model = source.missing_download()
+    with source.preview(can_open=model is None):
+        output = source.output
+        check_writable(output.parent, str(output))
+        with store_errors(output):
+            RunFiles.of(output).refuse_other_kinds()
+        Outputs.checked(spec, output)
+        source.check_without_generating({**judging.identity(), **chosen.shard_settings}, judging)
+        run = source.plan(judging.problems)
+    downloads = [] if model is None else [model]
+    if isinstance(judging.verifier, AutoVerifier) and spec.cluster is None:
+        downloads += missing_downloads(judging.problems, judging.verifier.projects.instances, judging.workers)
+    return with_downloads(run, downloads)
+
+
+def unopened_plan(specs: Mapping[str, RunSpec], alpha: float, cancel: threading.Event) -> DryRun:
+    """The plan of runs on the same problems, by their titles, without opening a sandbox or an engine."""
+    chosen = choose_problems(next(iter(specs.values())))
+    runs = []
+    for title, spec in specs.items():
+        source = FromModel(spec, chosen, ignore, cancel)
+        with source.preview(can_open=False):
+            runs.append(replace(source.plan(chosen.problems), title=title))
+    return DryRun(tuple(runs), (source.workload(chosen.problems).precision(chosen.problems.name, alpha),))
+
+
+def with_downloads(run: RunPlan, downloads: list[Download]) -> RunPlan:
+    """`run` with these downloads, and a warning for each that the disk has no room for."""
+    too_large = [one for one in downloads if (one.size_bytes or 0) > free_bytes(Path(one.directory))]
+    warnings = (f"{one.directory} has no room for {one.what}; make room there" for one in too_large)
+    return replace(run, downloads=(*run.downloads, *downloads), warnings=(*run.warnings, *warnings))

@@ -1,0 +1,180 @@
+"""Computes the plan of a run from its settings and its stored samples: the most tokens, their cost, and warnings.
+
+Nothing is opened or written here. Tokens of prompts and references are estimated from their bytes, because a server's
+tokenizer is not known.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from halo_forge.comparison.precision import ALPHA, precision
+from halo_forge.models.base import AgentSettings, SamplingSettings
+from halo_forge.plan import EnginePlan, Precision, RunPlan, total
+from halo_forge.runs.spec import RunSpec
+from halo_forge.solvers.prompts import chat_messages
+from halo_forge.store import RunFiles, Scope
+from halo_forge.store.lines import decode_judged, decode_lines
+from halo_forge.store.resume import StoredProgress
+from halo_forge.store.tries import read_tries
+from halo_forge.types import Problem
+from halo_forge.verifiers import feedback
+
+_BYTES_PER_TOKEN = 3  # of code; prose has more
+_TEMPLATE_TOKENS = 30  # what a typical chat template adds, with its default system prompt
+_ANSWER_ROOM = 1.5  # an answer may be longer than the reference, and may explain itself
+_STORED_PER_SAMPLE, _STORED_PER_TOKEN = 2_000, 10  # bytes: a verdict, and a token's text and id
+
+
+@dataclass(frozen=True, slots=True)
+class _Most:
+    """The most that some samples can take."""
+
+    prompt_tokens: int | None
+    completion_tokens: int | None
+    disk_bytes: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class Workload:
+    """The samples that a run asks for. `problems` are those that can be judged."""
+
+    spec: RunSpec
+    sampling: SamplingSettings
+    problems: Sequence[Problem]
+
+    def plan(self, title: str, output: Path, engine: EnginePlan, stored: StoredProgress) -> RunPlan:
+        """The plan of what is left to do beside the `stored` samples."""
+        spec, agent, each = self.spec, self.sampling.agent, self.spec.samples_each
+        scope = Scope({problem.id for problem in self.problems}, each)
+        generated = Counter(key[0] for keys in (stored.judged, stored.waiting) for key in keys if scope.has(key))
+        prompts = [self._prompt_tokens(problem) for problem in self.problems]
+        if agent is None:
+            settled = self._settled_tries(RunFiles.of(output), scope, stored)
+            settled.update({(name, 1): count for name, count in generated.items()})
+            parts = list(self._of_answers(prompts, settled))
+        else:
+            parts = [self._of_episodes(one, each - generated[one.id], agent, engine.context) for one in self.problems]
+        samples = each * len(self.problems)
+        prompt_tokens = total(part.prompt_tokens for part in parts)
+        completion_tokens = total(part.completion_tokens for part in parts)
+        return RunPlan(
+            title=title,
+            output=str(output),
+            engine=engine,
+            problems=len(self.problems),
+            samples=samples,
+            generated=generated.total(),
+            judged=scope.count(stored.judged),
+            prompt_tokens=prompt_tokens,
+            completion_tokens=completion_tokens,
+            cost=self._cost(prompt_tokens, completion_tokens, samples - generated.total()),
+            disk_bytes=total(part.disk_bytes for part in parts),
+            tries=spec.most_tries,
+            is_agent=agent is not None,
+            max_steps=None if agent is None else agent.max_steps,
+            warnings=(*self._long_references(), *self._long_prompts(prompts, engine.context)),
+        )
+
+    def precision(self, benchmark: str, alpha: float = ALPHA) -> Precision:
+        """How precise the run's pass@1 will be. Greedy samples are all the same, so they count as one."""
+        samples = 1 if self.sampling.temperature == 0 else self.spec.samples_each
+        return precision(benchmark, len(self.problems), samples, alpha)
+
+    def _prompt_tokens(self, problem: Problem) -> int:
+        if self.sampling.agent is not None and problem.instance is None:  # it gets the task without the files
+            return _TEMPLATE_TOKENS + estimated_tokens((problem.project and problem.project.task) or "")
+        messages = chat_messages(problem, self.sampling)
+        return _TEMPLATE_TOKENS + sum(estimated_tokens(message["content"]) for message in messages)
+
+    def _settled_tries(self, files: RunFiles, scope: Scope, stored: StoredProgress) -> Counter[tuple[str, int]]:
+        """By problem and number of a later try, the samples that have had this try or have passed before it."""
+        settled, most = Counter[tuple[str, int]](), self.spec.most_tries
+        if most == 1 or not stored.judged:
+            return settled
+        first = scope.of(one for _, one in decode_lines(files.samples, decode_judged) if one is not None)
+        for number, one in read_tries(files, self.spec.feedback_kind, most, first):
+            last = most if one.verdict.passed else number
+            if one.sample.error is None:
+                settled.update((one.sample.problem_id, later) for later in range(max(2, number), last + 1))
+        return settled
+
+    def _of_answers(self, prompts: Sequence[int], settled: Counter[tuple[str, int]]) -> Iterator[_Most]:
+        """The most that each try of each problem can take, which it does if every answer is long and wrong."""
+        for problem, prompt in zip(self.problems, prompts, strict=True):
+            answer = self.sampling.of(problem).max_total_tokens
+            turn = answer + feedback.MAX_BYTES // _BYTES_PER_TOKEN
+            for number in range(1, self.spec.most_tries + 1):
+                left = max(0, self.spec.samples_each - settled[problem.id, number])
+                if left and callable(self.spec.model):  # no token limit reaches a function
+                    yield _Most(None, None, None)
+                else:
+                    yield _Most(left * (prompt + (number - 1) * turn), left * answer, left * _stored_bytes(answer))
+
+    def _of_episodes(self, problem: Problem, episodes: int, agent: AgentSettings, context: int | None) -> _Most:
+        """The most that episodes can take: each step sends the whole conversation, which may fill the context."""
+        if not episodes:
+            return _Most(0, 0, 0)
+        if agent.max_steps is None or callable(self.spec.model):
+            return _Most(None, None, None)
+        steps, reply = episodes * agent.max_steps, self.sampling.of(problem).max_total_tokens
+        if context is None:
+            return _Most(None, steps * reply, None)
+        return _Most(steps * context, steps * min(reply, context), episodes * _stored_bytes(context))
+
+    def _cost(self, prompt_tokens: int | None, completion_tokens: int | None, samples: int) -> float | None:
+        prices, agent = self.spec.prices, self.sampling.agent
+        bounds = [None if prices is None else prices.cost(prompt_tokens, completion_tokens)]
+        if agent is not None and agent.max_cost is not None:
+            bounds.append(samples * agent.max_cost)
+        return min((bound for bound in bounds if bound is not None), default=None)
+
+    def _long_references(self) -> Iterator[str]:
+        if self.sampling.agent is not None or callable(self.spec.model):
+            return
+        solved = [(one, estimated_tokens(one.solution)) for one in self.problems if one.solution is not None]
+        if too_long := [(one, tokens) for one, tokens in solved if tokens > self.sampling.of(one).max_tokens]:
+            longest, tokens = max(too_long, key=lambda pair: pair[1])
+            has_own_limit = longest.sampling.max_tokens is not None
+            advice = "raise its max_tokens" if has_own_limit else f"give --max-tokens {suitable_max_tokens(tokens)}"
+            yield (
+                f"references longer than the token limit: about {len(too_long)} of {len(solved)} ('{longest.id}' has "
+                f"about {tokens:,} tokens, and may take {self.sampling.of(longest).max_tokens:,}); a right answer may "
+                f"be cut off, so {advice}"
+            )
+
+    def _long_prompts(self, prompts: Sequence[int], context: int | None) -> Iterator[str]:
+        if context is None:
+            return
+        sized = list(zip(self.problems, prompts, strict=True))
+        needs = [tokens + self.sampling.of(problem).max_total_tokens for problem, tokens in sized]
+        advice = f"give the model a context of about {max(needs, default=0):,}, or leave these problems out with --only"
+        if too_long := sum(tokens >= context for tokens in prompts):
+            longest, tokens = max(sized, key=lambda pair: pair[1])
+            yield (
+                f"prompts longer than the context of {context:,} tokens: about {too_long} of {len(prompts)} "
+                f"('{longest.id}' has about {tokens:,}); they get no answer, so {advice}"
+            )
+        elif self.sampling.agent is None and (tight := sum(need > context for need in needs)):
+            yield (
+                f"prompts that leave less than the token limit in the context of {context:,} tokens: about {tight} of "
+                f"{len(prompts)}; their answers may be cut off, so {advice}"
+            )
+
+
+def estimated_tokens(text: str) -> int:
+    """Roughly how many tokens a text has."""
+    return math.ceil(len(text.encode("utf-8", "surrogatepass")) / _BYTES_PER_TOKEN)
+
+
+def suitable_max_tokens(longest_reference: int) -> int:
+    """A token limit with room for an answer like the longest reference: a power of two."""
+    return 1 << math.ceil(_ANSWER_ROOM * longest_reference - 1).bit_length()
+
+
+def _stored_bytes(tokens: int) -> int:
+    return _STORED_PER_SAMPLE + _STORED_PER_TOKEN * tokens

@@ -1,0 +1,162 @@
+"""``--dry-run``, and the plan that a real run prints."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import halo_forge as hf
+from e2e.conftest import Answer, CommandLine
+from halo_forge.raft.phases import missing_packages
+from support.agents import project
+from support.instances import Shapes
+from support.loopback_hub import Trouble, hub_with
+from support.serving import serving
+
+PROBLEMS = [
+    {"id": f"p{n}", "prompt": f"Print {n}.", "language": "python", "expected_output": f"{n}\n"} for n in range(8)
+]
+RUN = ("benchmark", "run", "-p", "set.jsonl", "-o", "out/r.json", "--no-hardware-metrics")
+SCRIPTED = (*RUN, "-m", "scripted:a.jsonl")
+PRICES = ("--price-in", "2", "--price-out", "10")
+
+
+@pytest.fixture
+def ready(halo: CommandLine) -> CommandLine:
+    """Eight problems, and two scripts that solve the first three."""
+    halo.write("set.jsonl", *PROBLEMS)
+    for name in ("a", "b"):
+        halo.write(f"{name}.jsonl", *({"problem_id": f"p{n}", "text": f"print({min(n, 2)})"} for n in range(8)))
+    return halo
+
+
+def files(halo: CommandLine) -> dict[Path, bytes | None]:
+    return {path: path.read_bytes() if path.is_file() else None for path in halo.directory.rglob("*")}
+
+
+def dry(halo: CommandLine, *words: str, env: dict[str, str] | None = None) -> tuple[Any, Answer]:
+    """The plan as JSON. The dry run must leave the directory as it was."""
+    before = files(halo)
+    answer = halo(*words, "--dry-run", "--json", env=env)
+    assert answer.status == 0, answer.err
+    assert files(halo) == before
+    return json.loads(answer.out), answer
+
+
+def test_a_server_is_described_and_gets_no_request_for_text(ready: CommandLine) -> None:
+    with serving(context=4096) as server:
+        plan, answer = dry(ready, *RUN, "-m", server.url, "-n", "5", "--max-tokens", "100", *PRICES)
+        _, unlisted = dry(ready, *RUN, "-m", f"{server.url}#tinny")
+    assert server.asked == []
+    (run,) = plan["runs"]
+    assert (run["problems"], run["samples"], run["generated"], run["completion_tokens"]) == (8, 40, 0, 4000)
+    assert plan["cost"] == pytest.approx((2 * run["prompt_tokens"] + 10 * 4000) / 1e6)
+    assert "context: 4,096 tokens" in answer.err
+    assert "does not list 'tinny'" in unlisted.err
+
+
+def test_it_counts_what_is_stored_and_refuses_what_the_run_would_refuse(ready: CommandLine) -> None:
+    real = ready(*SCRIPTED, "-n", "2")
+    assert "plan: 8 problems, 16 samples; tokens: at most 8,192 out" in real.err
+    with (ready.directory / "out/r.samples.jsonl").open("a") as samples:
+        samples.write('{"problem_id": "p0", "ind')  # a real run would repair this
+
+    def counts(*options: str) -> tuple[int, int, int]:
+        (run,) = dry(ready, *SCRIPTED, "-n", "3", *options)[0]["runs"]
+        return run["generated"], run["judged"], run["completion_tokens"] // 512
+
+    assert counts() == (16, 16, 8)
+    assert counts("--fresh") == (0, 0, 24)
+    assert counts("--rejudge") == (16, 0, 8)
+    assert counts("--tries", "2") == (16, 16, 8 + 8 + 2 * 5)  # the six samples that passed get no second try
+    for mistake in (("--temperature", "0.1"), ("--html", "set.jsonl"), ("--verifier", "gcc"), ("--agent",)):
+        assert ready(*SCRIPTED, *mistake, "--dry-run").complaint == ready(*SCRIPTED, *mistake).complaint
+
+
+def test_both_runs_warn_of_long_references_and_prompts(halo: CommandLine) -> None:
+    halo.write("set.jsonl", PROBLEMS[0] | {"solution": "x = 1\n" * 400}, PROBLEMS[1] | {"prompt": "Why? " * 900})
+    with serving(context=1000) as server:
+        command = (*RUN, "-m", server.url, "-n", "1")
+        for answer in (dry(halo, *command)[1], halo(*command)):
+            assert "references longer than the token limit: about 1 of 1 ('p0' has about 800" in answer.err
+            assert "--max-tokens 2048" in answer.err
+            assert "prompts longer than the context of 1,000 tokens: about 1 of 2 ('p1'" in answer.err
+
+
+def test_an_agents_tokens_follow_from_steps_and_context(halo: CommandLine) -> None:
+    halo.write("set.jsonl", project("a"), project("b"))
+    for context, prompt_tokens in ((40_000, 2 * 10 * 40_000), (None, None)):
+        with serving(context=context) as server:
+            plan, _ = dry(halo, *RUN, "-m", server.url, "--max-steps", "10", *PRICES)
+        assert (plan["prompt_tokens"], plan["completion_tokens"]) == (prompt_tokens, 2 * 10 * 4096)
+        assert (plan["cost"] is None) == (context is None)
+        assert server.asked == []
+
+
+def test_models_and_environments_are_named_and_not_fetched(
+    halo: CommandLine, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    top = tmp_path_factory.mktemp("caches")
+    shapes = Shapes.make(top / "clones")
+    halo.write("set.jsonl", shapes.record(environment="dependencies: [python=3.9.20, iniconfig=2.0.0]"))
+    plan, _ = dry(halo, *RUN, "-m", "smollm2-135m", env={"XDG_CACHE_HOME": str(top / "cache")})
+    (run,) = plan["runs"]
+    model, clone, environment = run["downloads"]
+    assert (model["size_bytes"], clone["size_bytes"], run["engine"]["context"]) == (98_362_432, None, None)
+    assert environment["what"].startswith("1 environment for 1 instance")
+    assert not [path for name in ("*.gguf", "clone-*", "environment-*") for path in top.rglob(name)]
+
+
+@pytest.mark.skipif(bool(missing_packages()), reason="a hub's model needs torch")
+def test_a_hubs_model_is_only_measured(ready: CommandLine, tmp_path_factory: pytest.TempPathFactory) -> None:
+    trouble, cache = Trouble(), tmp_path_factory.mktemp("hub")
+    model = {"org/tiny/config.json": b"{}", "org/tiny/model.safetensors": b"\0" * 5000, "org/tiny/x.onnx": b"\0" * 99}
+    with hub_with(model, trouble=trouble) as address:
+        env = {"HF_ENDPOINT": address, "HF_HUB_CACHE": str(cache), "HF_HUB_OFFLINE": "0"}
+        plan, _ = dry(ready, *RUN, "-m", "org/tiny", env=env)
+        assert "the hub has no model 'org/tony'" in ready(*RUN, "-m", "org/tony", "--dry-run", env=env).complaint
+    assert plan["runs"][0]["downloads"][0]["size_bytes"] == 5002
+    assert trouble.sent == []
+
+
+def test_a_decision_and_a_suite_have_one_plan_for_all_their_runs(ready: CommandLine) -> None:
+    (ready.directory / "s.toml").write_text(
+        'samples = 2\nmodels = ["scripted:a.jsonl", "scripted:b.jsonl"]\nbenchmarks = ["set.jsonl"]\n'
+    )
+    decide = ("decide", "-m", "scripted:a.jsonl", "-m", "scripted:b.jsonl", "-p", "set.jsonl", "--max-samples", "2")
+    differences = []
+    for command in (("benchmark", "suite", "s.toml"), ("benchmark", *decide)):
+        plan, _ = dry(ready, *command)
+        assert [run["samples"] for run in plan["runs"]] == [16, 16]
+        differences.append(plan["precision"][0]["smallest_difference"])
+        said = ready(*command).err
+        assert said.count("; tokens: ") == said.count("plan: 2 runs, 32 samples; tokens: at most 16,384 out") == 1
+        assert dry(ready, *command)[0]["completion_tokens"] == 0
+    assert differences[0] < differences[1]  # the looks share the 5%
+
+
+def test_python_returns_the_plan(ready: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(ready.directory)
+    before = files(ready)
+    plan = hf.run(lambda messages: pytest.fail("the model was asked"), PROBLEMS, samples=2, dry_run=True)
+    assert (plan.runs[0].samples, plan.completion_tokens) == (16, None)
+    assert "16 samples" in repr(plan)
+    assert len(hf.decide("scripted:a.jsonl", "scripted:b.jsonl", PROBLEMS, dry_run=True).runs) == 2
+    assert isinstance(hf.suite({"models": ["scripted:a.jsonl"], "benchmarks": ["set.jsonl"]}, dry_run=True), hf.DryRun)
+    assert files(ready) == before
+
+
+@pytest.mark.skipif(bool(missing_packages()), reason="training needs its packages")
+def test_a_training_lists_its_phases(halo: CommandLine, tmp_path_factory: pytest.TempPathFactory) -> None:
+    env = {"XDG_CACHE_HOME": str(tmp_path_factory.mktemp("cache"))}
+    with serving() as server:
+        teacher = ("--teacher", server.url, "--teacher-option", "price-in=0", "--teacher-option", "price-out=10")
+        plan, _ = dry(halo, "benchmark", "full", "-m", "smollm2-135m", "--control", "sham", *teacher, env=env)
+    assert server.asked == []
+    baseline, taught, *others = plan["runs"]
+    assert [run["title"] for run in others] == ["cycle 1: dev", "cycle 2: samples", "cycle 2: dev", "final", "sham"]
+    assert (baseline["samples"], baseline["downloads"][0]["what"]) == (16 * 8, "model smollm2-135m")
+    assert plan["cost"] == pytest.approx(taught["samples"] * 512 * 10 / 1e6)
