@@ -300,9 +300,8 @@ def test_on_a_phone(browser: Any, folder: Path, name: str) -> None:
 def test_charts_have_their_numbers(browser: Any, folder: Path) -> None:
     page = Watched.opened(browser, folder / "two.html")
     tab = page.tab
-    tab.locator("#curves summary").click()
     expect(tab.locator("#curves thead")).to_contain_text("pass@3")
-    assert tab.locator("#curves circle").count() == 6
+    assert tab.locator("#curves svg").count() == 0  # three points are no curve
     tab.locator("#outcomes summary").click()
     expect(tab.locator("#outcomes tbody tr")).to_have_count(2)
     tab.get_by_text("Problems that only one model solved").click()
@@ -359,7 +358,7 @@ def test_a_loss_on_two_benchmarks_and_the_way_to_its_samples(browser: Any, tmp_p
     assert tab.evaluate("document.documentElement.scrollWidth") == width
     expect(tab.locator(".badge")).to_have_text(["worse", "worse"])
     expect(tab.locator(".badge").first).to_have_css("color", "rgb(179, 38, 30)")
-    assert tab.locator("#resources circle").count() >= 2
+    expect(tab.locator("#resources tbody tr")).to_have_count(2)
     tab.get_by_role("link", name="Go to the samples").click()
     expect(tab.locator("#h-samples")).to_be_in_viewport()
     tab.get_by_label("Category").select_option("two")
@@ -379,6 +378,7 @@ def test_the_tries_of_a_sample_are_a_conversation_of_plain_text(browser: Any, tm
     halo_forge(tmp_path, "benchmark", "run", *words)
     page = Watched.opened(browser, tmp_path / "report.html")
     expect(page.tab.locator("#tries")).to_contain_text("1 of 1")
+    expect(page.tab.locator(".strip .rate, .strip .later")).to_have_text(["0/1", "+1 in later tries"])
     page.tab.get_by_label("wrong answer, and passed in a later try").click()
     turns = page.tab.locator(".conversation > li")
     expect(turns.locator(".speaker")).to_have_text(["Try 1", "Feedback", "Try 2"])

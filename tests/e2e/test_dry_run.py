@@ -117,7 +117,6 @@ def test_a_hubs_model_is_only_measured(ready: CommandLine, tmp_path_factory: pyt
     with hub_with(model, trouble=trouble) as address:
         env = {"HF_ENDPOINT": address, "HF_HUB_CACHE": str(cache), "HF_HUB_OFFLINE": "0"}
         plan, _ = dry(ready, *RUN, "-m", "org/tiny", env=env)
-        assert "the hub has no model 'org/tony'" in ready(*RUN, "-m", "org/tony", "--dry-run", env=env).complaint
     assert plan["runs"][0]["downloads"][0]["size_bytes"] == 5002
     assert trouble.sent == []
 

@@ -47,6 +47,7 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Made:
 def test_the_set_has_the_sound_problems_and_says_why_it_lacks_the_others(made: Made) -> None:
     assert made.answer.status == 0
     assert "resuming the set" in made.answer.err
+    assert made.answer.out.endswith("--prompts ./mine --max-tokens 512\n")
     assert {name: record["in_process"] for name, record in made.lines("problems.jsonl").items()} == {
         "shop.text.shout": False,
         "shop.text.words": False,
@@ -84,6 +85,8 @@ def test_a_run_finds_the_environment_and_shows_what_is_marked(made: Made) -> Non
     answer = made.halo("benchmark", "score", "answers.jsonl", "--prompts", "mine")
     assert "50.0%" in answer.out, answer.err
     assert "problems ran in the answer's own process" in " ".join(answer.out.split())
+    stored = {line["id"]: line for line in made.halo.lines("results/answers-mine.problems.jsonl")}
+    assert stored["shop.text.words"]["original"].startswith("def words(text):")
 
 
 def test_a_second_try_from_python(made: Made, tmp_path: Path) -> None:

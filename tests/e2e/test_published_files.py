@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from e2e.conftest import CommandLine
+from e2e.test_full import QUICK, TRAINABLE, begun
 from support.agents import FIX, project, scripted
 from support.environments import add_pytest, make_environment
 from support.instances import FIXED, SOURCE, Shapes, prediction
@@ -96,3 +97,21 @@ def test_the_official_files_of_swe_bench(halo: CommandLine, home: Path) -> None:
     assert halo("benchmark", "score", *map(str, (answers, *options)), env=env).status == 3
     assert_public(out, "r.json", "r.html", "report.json")
     assert "~/clones" in json.dumps(halo.json(f"{NAME}/out/r.swe-bench/report.json")["failure_reasons"])
+
+
+@TRAINABLE
+@pytest.mark.nightly
+@pytest.mark.timeout(1500)
+def test_the_summary_of_a_training(halo: CommandLine, request: pytest.FixtureRequest) -> None:
+    home = halo.directory / NAME
+    home.mkdir()
+    begun(home, request)
+    out, env = home / "out", {"HOME": str(home)}
+    paths = ("-m", home / "model", "-p", home / "test.jsonl", "--train-prompts", home / "train.jsonl", "-o", out)
+    full = ("benchmark", "full", *map(str, paths), *QUICK, "--html", str(out / "page.html"))
+    answer = halo(*full, env=env, timeout=1200)
+    assert answer.status == 0, answer.err
+    assert answer.err.count("plan: 4 runs, 88 samples") == answer.err.count("; tokens: ") == 1
+    for name in ("summary.json", "baseline.json", "final.json", "page.html"):
+        assert NAME not in text_of(out / name)
+    assert json.loads(halo(*full, "--dry-run", "--json", env=env, timeout=300).out)["completion_tokens"] == 0

@@ -291,11 +291,15 @@ def test_a_suite_ranks_like_compare_and_a_decision_goes_by_the_rate_after_tries(
     assert "at pass@1" in of_suite.strip().splitlines()[0]
     assert "they scored the same at pass@1" in two("benchmark", "compare", "results/suite").out
     assert "pass after 2 tries" in of_suite
-    assert (
-        "docile is better than stubborn: +100.0 pts at pass after 2 tries" in two.shell(of_suite.splitlines()[-1]).out
-    )
+    assert "compare with --tries 2" in of_suite
     decide = ("benchmark", "decide", "-m", models[0], "-m", models[1], "-p", "problems.jsonl", "--max-samples", "1")
     assert "docile is better than stubborn: +100.0 pts at pass after 2 tries" in two(*decide, "--tries", "2").out
+
+
+def test_solved_counts_all_tries_and_names_the_first(two: CommandLine) -> None:
+    command = ("benchmark", "run", "-m", "scripted:docile.jsonl", "-p", "problems.jsonl", "-n", "1", "--tries", "2")
+    said = " ".join(two(*command).out.split())
+    assert f"solved {len(MANY)} of {len(MANY)} problems that passed within 2 tries; 0 at the first" in said
 
 
 def test_training_refuses_feedback_that_shows_the_tests(ready: CommandLine) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import inspect
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypeVar, get_args, overload
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, get_args, overload
 
 from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE
 from halo_forge.exporting.spec import DataExport
@@ -27,13 +27,12 @@ PathLike = str | os.PathLike[str]
 Prompts = PathLike | Iterable[Mapping[str, Any]]
 Contender = PathLike | ModelFunction | Result
 Exported = PathLike | Result
-_Returned = TypeVar("_Returned")
 _Keywords = ParamSpec("_Keywords")
 
 
 class _RunFunction(Protocol[_Keywords]):
     @overload
-    def __call__(
+    def __call__(  # type: ignore[overload-overlap]  # no spec has a field `dry_run`
         self, model: PathLike | ModelFunction, prompts: Prompts, *, dry_run: Literal[True], **settings: Any
     ) -> DryRun: ...
     @overload
@@ -50,7 +49,7 @@ class _ScoreFunction(Protocol[_Keywords]):
 
 class _DecideFunction(Protocol[_Keywords]):
     @overload
-    def __call__(
+    def __call__(  # type: ignore[overload-overlap]  # no spec has a field `dry_run`
         self, baseline: Contender, candidate: Contender, prompts: Prompts, *, dry_run: Literal[True], **settings: Any
     ) -> DryRun: ...
     @overload
@@ -66,7 +65,7 @@ class _DecideFunction(Protocol[_Keywords]):
 
 class _FullFunction(Protocol[_Keywords]):
     @overload
-    def __call__(
+    def __call__(  # type: ignore[overload-overlap]  # no spec has a field `dry_run`
         self, model: PathLike, prompts: PathLike = "demo", *, dry_run: Literal[True], **settings: Any
     ) -> DryRun: ...
     @overload
@@ -149,9 +148,7 @@ def like_export(
     return lambda function: _with_keywords(function, settings)
 
 
-def _with_keywords(
-    function: Callable[..., _Returned], settings: Any, without: Sequence[str] = ()
-) -> Callable[..., _Returned]:
+def _with_keywords(function: Callable[..., Any], settings: Any, without: Sequence[str] = ()) -> Any:
     """Add the fields of `settings` to a function's ``__signature__``, which `help` and notebooks read at run time."""
     signature = inspect.signature(function)
     *own, _ = signature.parameters.values()

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import shlex
 from functools import partial
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.comparing import print_comparison
 from halo_forge.cli.planning import print_plan
-from halo_forge.cli.terminal import err, out, program, stoppable
+from halo_forge.cli.terminal import err, out, stoppable
 from halo_forge.cli.verbs.benchmark import SuiteOptions
 from halo_forge.experiments.suite import plan_suite, run_suite
 from halo_forge.experiments.suite_file import read_suite
@@ -26,7 +25,4 @@ def measure_suite(options: SuiteOptions) -> int:
     print_comparison(measured.table, "json" if options.as_json else "table")
     console = err() if options.as_json else out()
     console.print(f"results  {suite.folder}", soft_wrap=True)
-    if (tries := min(result.most_tries for result in measured.results.values())) > 1:
-        command = f"{program()} benchmark compare {shlex.quote(str(suite.folder))} --tries {tries}"
-        console.print(f"next     rank by the rate after {tries} tries\n         {command}", soft_wrap=True)
     return NOT_DONE if measured.failures else 0

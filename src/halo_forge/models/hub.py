@@ -61,9 +61,15 @@ def missing_bytes(hub_id: str) -> int:
     """The bytes that `fetch` would download. Without the hub, a model that is in the cache counts as complete."""
     from huggingface_hub import snapshot_download
     from huggingface_hub.errors import DryRunError, LocalEntryNotFoundError
+    from huggingface_hub.utils import tqdm
+
+    class Silent(tqdm):  # type: ignore[misc]
+        def __init__(self, *arguments: Any, **settings: Any) -> None:
+            super().__init__(*arguments, **{**settings, "disable": True})
 
     def listed(patterns: list[str], unused: list[str]) -> list[Any]:
-        return list(snapshot_download(hub_id, allow_patterns=patterns, ignore_patterns=unused, dry_run=True))
+        chosen = {"allow_patterns": patterns, "ignore_patterns": unused}
+        return list(snapshot_download(hub_id, **chosen, dry_run=True, tqdm_class=Silent))
 
     with hub_errors(f"model '{hub_id}'", ModelError, "give a directory or a file"):
         try:

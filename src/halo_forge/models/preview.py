@@ -43,10 +43,9 @@ def _cached(hub_id: str) -> Path:
 def engine_plan(engine: Engine | Sampler) -> EnginePlan:
     """The device and the context of an open engine. It may state them as ``device`` and ``context_length``."""
     name = engine.info.engine
+    device: str | None = "CPU" if runs_on_this_cpu(engine) else getattr(engine, "device", None)
     if name == SERVER:
         device = "the server's"
-    else:
-        device = "CPU" if runs_on_this_cpu(engine) else getattr(engine, "device", None)
     context = getattr(engine, "context_length", None)
     if context is None and not isinstance(engine, Sampler):
         context = agent_support(engine).context

@@ -9,6 +9,7 @@ import contextlib
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 from halo_forge.comparison.precision import half_width, smallest_difference
 from halo_forge.errors import ModelError, pluralise
@@ -47,7 +48,7 @@ def preview(
 ) -> DryRun:
     """The plan of all phases that sample. With `fresh`, their stored samples do not count."""
 
-    def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, **settings: object) -> RunPlan:
+    def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, **settings: Any) -> RunPlan:
         spec = RunSpec(**settings, model=plan.model, prompts=plan.prompts)
         workload = Workload(spec, spec.sampling_settings(), [one for one in problems if one.fault is None])
         return workload.plan(title, output, engine, StoredProgress() if fresh else peek(RunFiles.of(output)))

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from rich.console import Console, Group, RenderableType
 from rich.measure import Measurement
@@ -89,8 +91,19 @@ def _table(rows: CellTable, titles: Sequence[str]) -> Table:
         column.justify = "right"
         column.no_wrap = True
     for row in rows:
-        table.add_row(*(_cell(row[title]) for title in titles))
+        name, *others = (row[title] for title in titles)
+        table.add_row(_cell(replace(name, value=_wrapped_name(name.value))), *map(_cell, others))
     return table
+
+
+def _wrapped_name(name: str) -> str:
+    """A long name in lines that end at its separators, so that it need not break inside a word."""
+    lines = [""]
+    for part in re.split(r"(?<=[-_/ ])", name):
+        if lines[-1] and len(lines[-1] + part) > _WIDEST_NAME:
+            lines.append("")
+        lines[-1] += part
+    return "\n".join(lines)
 
 
 def _cell(cell: Cell) -> Text:

@@ -22,7 +22,7 @@ def full_text(plan: DryRun) -> str:
     """The whole plan: a paragraph for each run, and one for all of them."""
     paragraphs = [[("", run.title), *_run_rows(run)] for run in plan.runs]
     if len(plan.runs) > 1:
-        paragraphs.append([("", f"all {len(plan.runs)} runs"), ("samples", _samples(plan)), *_token_rows(plan)])
+        paragraphs.append([("", f"all {len(plan.runs)} runs"), ("work", _samples(plan)), *_token_rows(plan)])
     paragraphs[-1] += [*_disk_rows(plan), *_precision_rows(plan), *(("note", note) for note in plan.notes)]
     return "\n\n".join("\n".join(printable(_line(*row)) for row in rows) for rows in paragraphs)
 
@@ -55,7 +55,7 @@ def _run_rows(run: RunPlan) -> Iterator[_Row]:
     limits = [f"up to {run.tries} tries each"] if run.tries > 1 else []
     limits += [f"up to {pluralise(run.max_steps, 'step')} each"] if run.max_steps is not None else []
     yield "problems", f"{run.problems:,}"
-    yield "samples", ", ".join([_samples(alone), *limits])
+    yield "work", ", ".join([_samples(alone), *limits])
     yield from _token_rows(alone)
     yield "engine", _engine(run.engine)
     yield "result", run.output
@@ -112,7 +112,7 @@ def _disk_rows(plan: DryRun) -> Iterator[_Row]:
         yield "download", "nothing"
     samples = total(run.disk_bytes for run in plan.runs)
     size = _UNKNOWN if samples is None else f"up to about {format_bytes(samples)}"
-    yield "disk", f"{size} for the samples ({_free(plan.runs[0].output)})"
+    yield "disk", f"samples: {size} ({_free(plan.runs[0].output)})"
 
 
 def _free(path: str) -> str:

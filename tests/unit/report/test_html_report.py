@@ -155,8 +155,8 @@ def test_charts_are_well_formed_and_inside_their_frame() -> None:
         pass_at_k_chart(curves(several)),
         pass_at_k_chart(curves(single)),
         outcome_chart([found]),
-        line_chart("t", [Line("a", [(0, 0), (1, 0)]), Line("b", [(0, 1e9), (5, 3)])], "x"),
-        line_chart("t", [Line("a", [(0, 1e-9), (1e-9, 0)])], "x"),
+        line_chart("t", [Line("a", [(0, 0), (1, 0)]), Line("b", [(0, 1e9), *((x, 3) for x in range(1, 5))])], "x"),
+        line_chart("t", [Line("a", [(0, 1e-9), *((x * 1e-9, 0) for x in range(1, 5))])], "x"),
     ):
         root = ET.fromstring(chart)
         _, _, width, height = map(float, root.attrib["viewBox"].split())
@@ -165,7 +165,14 @@ def test_charts_are_well_formed_and_inside_their_frame() -> None:
                 x, y = map(float, pair.split(","))
                 assert 0 <= x <= width
                 assert 0 <= y <= height
-    assert line_chart("t", [Line("a", [(0, 1)])], "x") == ""
+    assert line_chart("t", [Line("a", [(0, 1), (1, 2), (2, 0), (3, 1)])], "x") == ""
+
+
+@pytest.mark.parametrize(("samples", "has_chart"), [(4, False), (5, True)])
+def test_outcomes_and_samples_come_first_and_a_chart_needs_some_points(samples: int, has_chart: bool) -> None:
+    page = to_html(build_comparison([result("a", [(samples, 1)] * 3)], "a", (1,)), [evidence("x")]).decode()
+    assert page.index('id="outcomes"') < page.index('id="samples"') < page.index('id="curves"')
+    assert ('aria-label="pass@k for each k' in page) == has_chart
 
 
 def test_outcomes_are_what_the_result_states_or_what_its_samples_have() -> None:
