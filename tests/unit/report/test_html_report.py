@@ -205,8 +205,8 @@ HARDWARE: JSONObject = {
     "gpu_energy_wh": None, "peak_memory_gb": 1.25, "energy_source": {"cpu": "RAPL", "gpu": None},
     "phases": {"generation": {"cpu_energy_wh": 2.5}}, "reasons": {"gpu_energy_wh": "there is no GPU"},
     "notes": ["the GPU was used by others too"],
-    "series": {"at": [100.0, 110.0, 900.0], "seconds": [10.0, 10.0, 10.0], "session": [0, 0, 1],
-               "memory_gb": [1.0, None, 1.25], "gpu_power_w": None},
+    "series": {"at": [100.0, 110.0, 900.0, 910.0, 920.0, 930.0], "seconds": [10.0] * 6, "session": [0, 0, 1, 1, 1, 1],
+               "memory_gb": [1.0, None, 1.25, 1.0, 1.0, 1.0], "gpu_power_w": None},
 }  # fmt: skip
 
 

@@ -131,6 +131,8 @@ def _subline(rows: Sequence[Row]) -> Iterator[str]:
     samples = [row.samples for row in rows if row.samples is not None]
     if samples:
         yield f"{sum(samples):,} samples" + (" of all results" if len(samples) > 1 else "")
+    if unscored := sum(row.result.unscored for row in rows):
+        yield f"{unscored:,} more not judged"
     verifier = rows[0].result.setting("verifier")
     if isinstance(verifier, str):
         yield f"verifier {verifier}"
@@ -142,11 +144,11 @@ def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
         yield f"pass@{k}", unknown if estimate.value is None else rate_cell(estimate)
     yield from ((name, rate_cell(estimate)) for name, estimate in row.metrics.items())
     result = first_try(row.result)
-    solved_later = solved_in_any_try(result)
-    if solved_later is not None:
-        yield f"pass after {result.most_tries} tries", rate_cell(result.rates[f"pass_after_{result.most_tries}"])
+    if (official := result.swe_bench) is not None and official.official_rate is not None:
+        of_all = f"{official.resolved} resolved of all {official.asked}, judged or not"
+        yield "official rate", Cell(f"{official.official_rate:.1%}", of_all)
     yield "compile rate", rate_cell(row.compile_rate)
-    if solved_later is not None:
+    if (solved_later := solved_in_any_try(result)) is not None:
         yield "solved", Cell(f"{solved_later} of {row.total}", f"problems; {result.solved} at the first try")
     elif row.solved is not None and row.total is not None:
         yield "solved", Cell(f"{row.solved} of {row.total}", "problems, by any sample")

@@ -25,7 +25,7 @@ function visible(text) {
 
 /** A name as nodes. A line may break after its separators, so that it need not break inside a word. */
 function nameNodes(name) {
-  return name.split(/(?<=[._/:])(?=[^._/:])/).flatMap((part) => [...visible(part), make("wbr", {})]);
+  return name.split(/(?<=[./:]|__)(?=[^._/:])/).flatMap((part) => [...visible(part), make("wbr", {})]);
 }
 
 /** A text in a box of its own, which the keyboard can scroll. */
