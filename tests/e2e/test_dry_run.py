@@ -153,7 +153,19 @@ def test_a_training_lists_its_phases(halo: CommandLine, tmp_path_factory: pytest
     env = {"XDG_CACHE_HOME": str(tmp_path_factory.mktemp("cache"))}
     with serving() as server:
         teacher = ("--teacher", server.url, "--teacher-option", "price-in=0", "--teacher-option", "price-out=10")
-        plan, _ = dry(halo, "benchmark", "full", "-m", "smollm2-135m", "--control", "sham", *teacher, env=env)
+        plan, _ = dry(
+            halo,
+            "benchmark",
+            "full",
+            "-m",
+            "smollm2-135m",
+            "--control",
+            "sham",
+            "--engine",
+            "transformers",
+            *teacher,
+            env=env,
+        )
     assert server.asked == []
     baseline, taught, *others = plan["runs"]
     assert [run["title"] for run in others] == ["cycle 1: dev", "cycle 2: samples", "cycle 2: dev", "final", "sham"]

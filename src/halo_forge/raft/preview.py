@@ -48,7 +48,7 @@ def preview(
 ) -> DryRun:
     """The plan of all phases that sample. With `fresh`, their stored samples do not count."""
 
-    def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, **settings: Any) -> RunPlan:
+    def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
         spec = RunSpec(**settings, model=plan.model, prompts=plan.prompts)
         workload = Workload(spec, spec.sampling_settings(), [one for one in problems if one.fault is None])
         return workload.plan(title, output, engine, StoredProgress() if fresh else peek(RunFiles.of(output)))
