@@ -283,13 +283,23 @@ def test_the_rate_after_tries_is_compared_and_gated(two: CommandLine) -> None:
     assert "the later tries had different feedback" in two(*compare).out
 
 
-def test_a_suite_and_a_decision_go_by_the_rate_after_tries(two: CommandLine) -> None:
+def test_a_suite_ranks_like_compare_and_a_decision_goes_by_the_rate_after_tries(two: CommandLine) -> None:
     models = ("scripted:stubborn.jsonl", "scripted:docile.jsonl")
     suite = f'tries = 2\nsamples = 1\nmodels = {list(models)}\nbenchmarks = ["problems.jsonl"]\n'
     (two.directory / "suite.toml").write_text(suite)
-    assert "docile is the best at pass after 2 tries" in two("benchmark", "suite", "suite.toml").out
+    of_suite = two("benchmark", "suite", "suite.toml").out
+    assert "at pass@1" in of_suite.strip().splitlines()[0]
+    assert "they scored the same at pass@1" in two("benchmark", "compare", "results/suite").out
+    assert "pass after 2 tries" in of_suite
+    assert "compare with --tries 2" in of_suite
     decide = ("benchmark", "decide", "-m", models[0], "-m", models[1], "-p", "problems.jsonl", "--max-samples", "1")
     assert "docile is better than stubborn: +100.0 pts at pass after 2 tries" in two(*decide, "--tries", "2").out
+
+
+def test_solved_counts_all_tries_and_names_the_first(two: CommandLine) -> None:
+    command = ("benchmark", "run", "-m", "scripted:docile.jsonl", "-p", "problems.jsonl", "-n", "1", "--tries", "2")
+    said = " ".join(two(*command).out.split())
+    assert f"solved {len(MANY)} of {len(MANY)} problems that passed within 2 tries; 0 at the first" in said
 
 
 def test_training_refuses_feedback_that_shows_the_tests(ready: CommandLine) -> None:
