@@ -2,7 +2,8 @@
 
 Each ``sh`` block is run, in the page's order and in one directory. Words after a block's language change that:
 
-- ``setup``: the block installs or downloads something, and is not run. `stand_ins` provides what it would leave.
+- ``setup``: the block installs or downloads something, or needs a large model, and is not run. `stand_ins` provides
+  what it would leave.
 - ``file=NAME``: the block, of any language, is saved as this file.
 - ``status=0,4``: the exit statuses that the block may end with; 0 by default.
 - ``needs=MODULE``: the page is skipped without this module, and so runs in ``make test-engines``.
