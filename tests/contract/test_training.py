@@ -215,7 +215,7 @@ def test_examples_come_back_as_they_were(tmp_path: Path) -> None:
 def test_the_trainer_counts_the_answer_and_its_end_and_no_padding(base: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """As its batches are made: the token that pads is the one that ends an answer."""
     batches: list[dict[str, Any]] = []
-    monkeypatch.setattr(train._SFTTrainer, "train", lambda self: batches.extend(self.get_train_dataloader()))
+    monkeypatch.setattr(train._SFTTrainer, "train", lambda self, **_: batches.extend(self.get_train_dataloader()))
     several = [Example(e.prompt, e.answer[: 2 + i] if i < 2 else e.answer) for i, e in enumerate(EXAMPLES * 4)]
     several = [Example(e.prompt, (*e.answer[:-1], END)) for e in several]
     train.LoraTrainer(job(base, settings=replace(SETTINGS, batch=6, micro_batch=6), examples=several), quiet).train()
