@@ -16,13 +16,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.comparison import Leaderboard, leaderboard
-from halo_forge.comparison.precision import ALPHA
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ResultFileError, SuiteFailed, pluralise
 from halo_forge.events import Event, Finished, Listener, Note, Planned, waiting, without_plans
 from halo_forge.experiments.check import Checked, Request, check_in_child
 from halo_forge.experiments.suite_file import Suite, within
 from halo_forge.models.function import ModelFunction
 from halo_forge.plan import DryRun
+from halo_forge.precision import ALPHA
 from halo_forge.result import Result
 from halo_forge.results import load_results
 from halo_forge.runs.child import execute_in_child

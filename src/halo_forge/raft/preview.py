@@ -11,7 +11,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from halo_forge.comparison.precision import half_width, smallest_difference
 from halo_forge.errors import ModelError, pluralise
 from halo_forge.models import gguf
 from halo_forge.models.built_in import cached
@@ -19,6 +18,7 @@ from halo_forge.models.hub import fetch
 from halo_forge.models.preview import engine_plan, missing_download
 from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, find_model, open_engine
 from halo_forge.plan import Download, DryRun, EnginePlan, Precision, RunPlan
+from halo_forge.precision import half_width, smallest_difference
 from halo_forge.raft.completion import is_complete
 from halo_forge.raft.plan import Plan, RunPaths
 from halo_forge.raft.split import Split, refuse_trained_on

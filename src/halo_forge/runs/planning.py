@@ -12,9 +12,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from halo_forge.comparison.precision import ALPHA, precision
 from halo_forge.models.base import AgentSettings, SamplingSettings
 from halo_forge.plan import EnginePlan, Precision, RunPlan, total
+from halo_forge.precision import ALPHA, precision
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.store import RunFiles, Scope
