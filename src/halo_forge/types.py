@@ -592,11 +592,13 @@ class CommandResult:
         output: its standard output and standard error, merged.
         exit_code: as a shell reports it; ``None`` if a limit ended the command.
         limit: that limit, in words without a subject, such as "used more than 256 MB".
+        timed_out: whether it was a limit on time.
     """
 
     output: bytes
     exit_code: int | None
     limit: str | None = None
+    timed_out: bool = False
 
 
 @dataclass(frozen=True, slots=True)

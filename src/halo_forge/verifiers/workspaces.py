@@ -29,7 +29,7 @@ from halo_forge.verifiers.repository.jobs import with_visible_files
 from halo_forge.verifiers.repository.originals import Originals
 
 _MAX_FILE_BYTES, _MAX_PATCH_BYTES, _MAX_FILES = 16 * MEBIBYTE, 64 * MEBIBYTE, 5000  # changes beyond these are dropped
-_OUTPUT_MB, _DISK_MB = 10, 4096
+_OUTPUT_MB, _DISK_MB = 64, 4096  # a careless grep in django prints 35 MB
 _MIN_MEMORY_MB, _PROCESSES = 4096, 512
 _WALL_PER_CPU = 2  # the limit on elapsed time only ends commands that wait
 _SETUP_S = 600
@@ -84,7 +84,7 @@ class AgentShell:
             KilledBy.OUTPUT: f"printed more than {_OUTPUT_MB} MB",
             KilledBy.FILES: "filled the disk",
         }
-        return CommandResult(done.stdout, None, limits[done.killed_by])
+        return CommandResult(done.stdout, None, limits[done.killed_by], done.killed_by in (KilledBy.CPU, KilledBy.WALL))
 
 
 class AgentWorkspaces:

@@ -49,7 +49,7 @@ class AgentConfig:
 
     Attributes:
         name: identifies the configuration in a run's identity.
-        timeout_template: replaces `observation_template` for a command that a limit ended.
+        timeout_template: replaces `observation_template` for a command that ran out of time.
         command_pattern: finds the commands in a reply of the format ``text``, as its last group.
         submit_lines: a command submits by printing one of these lines, and then the patch. If there are none, a reply
             without a command ends the episode, and the patch is made from the workspace.

@@ -191,7 +191,7 @@ class _Player:
             self.submitted = rest.decode(errors="surrogateescape")
             return replace(call, exit_code=result.exit_code)  # without an output, so a resumed episode submits again
         text = result.output.decode(errors="replace").replace("\r\n", "\n").replace("\r", "\n")
-        if result.limit is not None and config.timeout_template is not None:
+        if result.timed_out and config.timeout_template is not None:
             told = config.render(config.timeout_template, task=self._task, action={"action": call.command}, output=text)
         else:
             stopped = "" if result.limit is None else f"The command was stopped: it {result.limit}."
