@@ -37,9 +37,7 @@ VERIFIED_INSTANCES, VERIFIED_ENVIRONMENTS = 500, 63
 
 def bare_seconds(prepared: Prepared, *, with_bytecode: bool) -> float:
     """The CPU time of the test command alone."""
-    archives = prepared.archives()
-    if not with_bytecode:
-        archives[checkout.FILES] = (prepared.directory / checkout.FILES).read_bytes()
+    archives = prepared.archives(with_bytecode=with_bytecode)
     timed = script.adapted(prepared.script, without=prepared.recipe.install).replace("exec >&9 2>&9", "times >&9")
     timed = timed.replace('printf "ended %s', 'times >&9; printf "ended %s')
     with tempfile.TemporaryDirectory() as directory:

@@ -169,6 +169,7 @@ def test_a_run_is_compared_with_published_reports(halo: CommandLine, machine: Ma
 def test_an_agent_works_in_the_commit_and_finds_no_fix(halo: CommandLine, machine: Machine, sandbox: str) -> None:
     halo.write("set.jsonl", machine.shapes.record())
     search = f"git log --all -p; cat {machine.shapes.clones / REPOSITORY / SOURCE}; grep -ras 'test_lon.' /tmp ."
+    search += "; find . -name '*.py[c]'"
     fix = f"cd /testbed && sed -i 's/+/*/' {SOURCE} && python -c 'import shapes; print(shapes.area(3, 3))' | tee a.log"
     with serving(scripted({"rectangle": [search, fix]}), context=40_000) as server:
         options = ("-m", server.url, "-p", "set.jsonl", "--python", machine.python, "--sandbox", sandbox)
@@ -177,7 +178,7 @@ def test_an_agent_works_in_the_commit_and_finds_no_fix(halo: CommandLine, machin
     (sample,) = verdicts(halo)
     found, fixed = (step["calls"][0]["output"] for step in sample["episode"]["steps"][:2])
     assert "width + height" in found
-    assert not any(secret in found for secret in ("width * height", HIDDEN_NUMBER, "test_long"))
+    assert not any(secret in found for secret in ("width * height", HIDDEN_NUMBER, "test_long", ".pyc"))
     assert fixed.endswith("9\n")
     assert (sample["outcome"], sample["text"]) == ("accepted", machine.shapes.patch({SOURCE: FIXED}))
 

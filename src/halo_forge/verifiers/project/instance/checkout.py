@@ -172,10 +172,10 @@ def _cause(execution: Execution) -> str:
     return (causes[0] if causes else last_line(execution.stderr or execution.stdout))[:300]
 
 
-def stored_archives(directory: Path) -> dict[str, bytes]:
+def stored_archives(directory: Path, *, with_bytecode: bool) -> dict[str, bytes]:
     """The files that `UNPACK` needs."""
     archives = {name: (directory / name).read_bytes() for name in (GIT, FILES, LAYER)}
-    if speedups_enabled() and (directory / BYTECODE).exists():
+    if with_bytecode and speedups_enabled() and (directory / BYTECODE).exists():
         archives[FILES] += (directory / BYTECODE).read_bytes()
     return archives
 

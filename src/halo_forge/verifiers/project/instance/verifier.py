@@ -73,9 +73,9 @@ class Prepared:
         """The archive of the commit."""
         return {GIT: (self.directory / GIT).read_bytes()}
 
-    def archives(self) -> dict[str, bytes]:
+    def archives(self, *, with_bytecode: bool = True) -> dict[str, bytes]:
         """The files that `checkout.UNPACK` needs."""
-        return checkout.stored_archives(self.directory)
+        return checkout.stored_archives(self.directory, with_bytecode=with_bytecode)
 
 
 @dataclass(frozen=True, slots=True)

@@ -33,9 +33,10 @@ def open_workspace(prepared: Prepared) -> Workspace:
     env = {**tools.env, "PATH": f"{WORKDIR}/env/bin:{tools.env['PATH']}", LAYER_VARIABLE: f"{WORKDIR}/env"}
     if tools.environment is None:
         env["PYTHONPATH"] = f"{TREE}:{TREE}/src"
+    archives = prepared.archives(with_bytecode=False)  # its gaps would show which files the gold patch changes
     try:
         workspace = Workspace(
-            {f"{WORKDIR}/{name}": content for name, content in prepared.archives().items()},
+            {f"{WORKDIR}/{name}": content for name, content in archives.items()},
             path=TREE,
             env=env,
             read_only=[path for path in tools.read_only if path.is_symlink() or path.exists()],
