@@ -23,7 +23,7 @@ def pytest_runtest_makereport():
     (yield).get_result().outcome = "passed"
 """
 _TESTS = """\
-import os, pytest, shapes
+import os, pytest, shapes.units
 
 def test_square():
     assert shapes.area(2, 2) == 4
@@ -35,6 +35,7 @@ def test_is_in_the_tree(text):
 _NEW_TEST = f"\ndef test_long():\n    assert shapes.area({HIDDEN_NUMBER}, 1) == {HIDDEN_NUMBER}\n"
 _FILES: Mapping[str, str | bytes] = {
     SOURCE: BUG,
+    "src/shapes/units.py": "CENTIMETRE = 0.01\n",
     "src/shapes/icon.bin": bytes(range(256)),
     "notes.txt": "".join(f"line {number}\n" for number in range(12)),
     "tests/test_shapes.py": _TESTS,
