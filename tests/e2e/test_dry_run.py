@@ -110,6 +110,17 @@ def test_models_and_environments_are_named_and_not_fetched(
     assert not [path for name in ("*.gguf", "clone-*", "environment-*") for path in top.rglob(name)]
 
 
+def test_it_says_why_problems_are_left_out(ready: CommandLine, tmp_path_factory: pytest.TempPathFactory) -> None:
+    shapes = Shapes.make(tmp_path_factory.mktemp("clones"))
+    pins = "dependencies: [python=3.9.20]"
+    ready.write("set.jsonl", shapes.record(environment=pins), shapes.record(2, environment=pins, base_commit="0" * 40))
+    env = {"HALO_FORGE_REPOS": str(shapes.clones), "XDG_CACHE_HOME": str(tmp_path_factory.mktemp("cache"))}
+    (run,) = dry(ready, *RUN, "-m", "smollm2-135m", env=env)[0]["runs"]
+    assert run["problems"] == 1
+    assert "cannot be judged, and are left out: 1 of 2" in run["warnings"][0]
+    assert "0000000" in run["warnings"][0]
+
+
 @pytest.mark.skipif(bool(missing_packages()), reason="a hub's model needs torch")
 def test_a_hubs_model_is_only_measured(ready: CommandLine, tmp_path_factory: pytest.TempPathFactory) -> None:
     trouble, cache = Trouble(), tmp_path_factory.mktemp("hub")

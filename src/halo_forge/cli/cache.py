@@ -17,6 +17,7 @@ _CONTENTS = {
     "dependencies": "packages of projects",
     "headers": "precompiled headers",
     "toolchains": "what compilers need for every program",
+    "checkers": "compiled checkers and interactors",
     "references": "which references have passed",
     "sets": "downloaded problem sets",
     "models": "the built-in model",

@@ -6,13 +6,14 @@ It generates nothing, writes no run, builds no environment and downloads no mode
 from __future__ import annotations
 
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 
 from halo_forge._util.cache import free_bytes
 from halo_forge.events import Listener, ignore
 from halo_forge.plan import Download, DryRun, RunPlan
+from halo_forge.problems import ProblemSet
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import ChosenProblems, choose_problems
 from halo_forge.runs.instances import missing_downloads
@@ -52,7 +53,13 @@ def checked_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judgi
     downloads = [] if model is None else [model]
     if isinstance(judging.verifier, AutoVerifier) and spec.cluster is None:
         downloads += missing_downloads(judging.problems, judging.verifier.projects.instances, judging.workers)
-    return with_downloads(run, downloads)
+    return with_downloads(replace(run, warnings=(*_left_out(judging.problems), *run.warnings)), downloads)
+
+
+def _left_out(problems: ProblemSet) -> Iterator[str]:
+    if faulty := [problem for problem in problems.problems if problem.fault is not None]:
+        count, first = f"{len(faulty)} of {len(problems.problems)}", faulty[0]
+        yield f"problems that cannot be judged, and are left out: {count} ('{first.id}': {first.fault})"
 
 
 def unopened_plan(specs: Mapping[str, RunSpec], alpha: float, cancel: threading.Event) -> DryRun:
