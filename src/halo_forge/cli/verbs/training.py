@@ -106,7 +106,7 @@ class CycleOptions(Options):
         Option(metavar="SHARE", help="The share of problems that choose the best cycle.", show_default="0.1"),
     ] = None
     keep: Annotated[
-        Keep, Option(help="Keep the correct samples, or the best sample of each problem if it compiles.")
+        Keep, Option(help="Keep the correct samples, or each problem's best samples if they compile.")
     ] = Keep.ACCEPTED
     per_problem: Annotated[
         int | None, Option(metavar="N", help="The most samples that are kept of one problem.", show_default="4")
