@@ -157,12 +157,23 @@ def lock_directory(directory: Path, *, exclusive: bool = False) -> int | None:
 
 
 @contextmanager
-def exclusively(path: Path, on_wait: Callable[[], None]) -> Iterator[None]:
-    """Hold the lock file `path`, which is created. `on_wait` is called again and again while another holder has it."""
+def exclusively(
+    path: Path, on_wait: Callable[[], None], on_error: Callable[[Path, OSError], Exception]
+) -> Iterator[None]:
+    """Hold the lock file `path`, which is created.
+
+    Args:
+        on_wait: is called again and again while another holder has the lock.
+        on_error: returns the exception to raise if the file can't be created, given its directory and the error.
+    """
     import fcntl  # Windows lacks it, and imports this module to read results
 
-    path.parent.mkdir(parents=True, exist_ok=True)
-    with path.open("a") as lock:
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        lock = path.open("a")
+    except OSError as error:
+        raise on_error(path.parent, error) from error
+    with lock:
         while True:
             with suppress(BlockingIOError):
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

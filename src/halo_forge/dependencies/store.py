@@ -83,13 +83,10 @@ class Dependency:
         if not fresh and (state := self.state()) is not None and state.version is not None:
             return state
         lock = cache_path(_LOCKS, self.key)  # several judges on one machine may get here at once
-        try:
-            with exclusively(lock, on_wait):
-                if fresh or (state := self.state()) is None or state.version is None:
-                    remove_directory(self.directory)
-                    cached_directory(_KIND, self.key, self._fill, _unwritable)
-        except OSError as error:
-            raise _unwritable(lock.parent, error) from error
+        with exclusively(lock, on_wait, _unwritable):
+            if fresh or (state := self.state()) is None or state.version is None:
+                remove_directory(self.directory)
+                cached_directory(_KIND, self.key, self._fill, _unwritable)
         return self.state() or State(self.name, None, f"{self.directory} is damaged; delete it")
 
     def _fill(self, directory: Path) -> None:

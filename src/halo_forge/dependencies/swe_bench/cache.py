@@ -64,7 +64,7 @@ def ensure(path: Path, fill: Callable[[Path], None], tick: Callable[[], None], *
     """
     if fresh or not is_complete(path):
         try:
-            with exclusively(cache_path("dependency-locks", path.name), tick):
+            with exclusively(cache_path("dependency-locks", path.name), tick, lambda _, error: unwritable(error)):
                 if fresh or not is_complete(path):
                     _build(path, fill)
         except OSError as error:
