@@ -150,6 +150,12 @@ def test_a_project_that_does_not_work_is_not_the_model_s_failure(
     assert words in verdict.detail.splitlines()[0]
 
 
+def test_a_command_that_only_exits_with_a_status_is_not_the_model_s_failure(judges: Judges) -> None:
+    project = {"files": {"a.c": "int a;"}, "editable": ["a.c"], "test": "grep -q 42 a.c", "expected_tests": ["a"]}
+    verdict = of_c(judges, "a.c\n```c\nint a = 42;\n```", project)
+    assert (verdict.outcome, "writes no report" in verdict.detail) == (Outcome.JUDGE_ERROR, True)
+
+
 def test_an_answer_that_breaks_the_tests_like_the_stub_fails(judges: Judges) -> None:
     not_loaded = r"printf 'not ok 1 - a.py\nnot ok 2 - b.py\n' >$REPORT; exit 2"
     assert of_c(judges, RIGHT, {**C, "test": not_loaded}).outcome is Outcome.RUNTIME_ERROR

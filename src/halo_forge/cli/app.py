@@ -116,7 +116,7 @@ def run() -> int:
         if message.startswith("Usage: "):  # no arguments were given: the message is the whole help text
             typer.echo(message, err=True)
             return USERS_MISTAKE
-        return _complain(f"{message} (--help shows what there is)", USERS_MISTAKE)
+        return _complain(f"{message} (see --help)", USERS_MISTAKE)
     except (typer.Abort, KeyboardInterrupt):
         return STOPPED
     except BrokenPipeError:  # the reader of our output, such as `head`, closed the pipe

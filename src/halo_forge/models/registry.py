@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 import os
+import re
 import shutil
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
@@ -347,6 +348,8 @@ def _unknown_model_message(model: str, path: Path) -> str:
         return f"model '{model}' is a directory without config.json or adapter_config.json; {advice}"
     if os.path.isfile(path):
         return f"model '{model}' is not a .gguf file; give {known}"
+    if re.match(r"[\w.-]+:\d+(/|#|$)", model):
+        return f"model '{model[:_LONGEST_SHOWN]}' looks like a server's address; put http:// before it"
     near = list(MODELS)
     if os.path.isdir(path.parent):
         near += [str(p) for p in (*path.parent.glob("*.gguf"), *models_in(path.parent))]

@@ -25,14 +25,14 @@ def effort_lines(result: Result) -> Iterator[str]:
         return
     errors = pluralise(agent.format_errors, "format error")
     yield (
-        f"steps: a median of {agent.median_steps:g} an episode, at most {agent.max_steps}; "
+        f"steps: a median of {agent.median_steps:g} per episode, at most {agent.max_steps}; "
         f"{pluralise(agent.commands, 'command')}, {errors}"
     )
     if tokens.prompt and tokens.completion is not None:
         episodes = agent.episodes + result.unscored  # the token counts include those without a verdict
         cached = "" if tokens.cached is None else f" ({tokens.cached / tokens.prompt:.0%} from the cache)"
         yield (
-            f"tokens an episode: {tokens.prompt / episodes:,.0f} in{cached}, {tokens.completion / episodes:,.0f} out; "
+            f"tokens per episode: {tokens.prompt / episodes:,.0f} in{cached}, {tokens.completion / episodes:,.0f} out; "
             f"longest conversation {agent.max_context or 0:,}"
         )
-    yield "a seed does not fix an agent's text: cached prompts and the output of commands vary"
+    yield "episodes can differ even with the same seed, because cached prompts and the output of commands vary"

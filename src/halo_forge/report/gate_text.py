@@ -47,7 +47,8 @@ def _sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: Cand
     if candidate.samples_needed is not None:
         return f"{text} {problems}, or {rounded_up(candidate.samples_needed)} samples of each of these problems."
     if pair.rerun_se is None:
-        return f"{text} {problems}. More samples may too; estimating that takes {2 * comparison.k} a problem."
+        needed = f"to estimate how many, both runs need {2 * comparison.k} per problem"
+        return f"{text} {problems}. More samples might also decide it; {needed}."
     return f"{text} {problems}; more samples of these problems would not."
 
 

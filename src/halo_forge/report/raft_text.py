@@ -13,7 +13,16 @@ from rich.text import Text
 from halo_forge.comparison.types import caveat_lines
 from halo_forge.errors import pluralise
 from halo_forge.report.comparison_terminal import fitted_tables
-from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, energy_cell, format_p, format_points, rate_cell
+from halo_forge.report.comparison_text import (
+    UNKNOWN,
+    Cell,
+    Table,
+    energy_cell,
+    format_p,
+    format_points,
+    format_upper_bound,
+    rate_cell,
+)
 from halo_forge.report.terminal import format_percent, format_seconds, warning
 from halo_forge.results.raft_run import (
     BASELINE,
@@ -79,7 +88,7 @@ def difference_in_words(found: PairedDifference) -> str:
     """A difference as text, such as ``pass@1 +12.3 points (+4.1 to +20.5): better``."""
     bounds = "no interval"
     if found.low is not None and found.high is not None:
-        bounds = f"{format_points(found.low)} to {format_points(found.high)}"
+        bounds = f"{format_points(found.low)} to {format_upper_bound(found.high)}"
         if found.verdict == UNDECIDED and (found.low > 0 or found.high < 0):
             bounds += f", but p = {format_p(found.p_value)}"
     return f"{measure_in_words(found.measure)} {format_points(found.value)} points ({bounds}): {found.verdict}"

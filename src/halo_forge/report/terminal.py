@@ -85,7 +85,7 @@ def next_steps(
         yield "look at every sample", command
     most = max(result.pass_at_k, default=1)
     if sampling is not None and sampling["temperature"] != 0 and most > result.run["samples"]:
-        yield f"add samples for pass@{most}; those that are there stay", again({"--samples": str(most)})
+        yield f"add samples for pass@{most}; existing samples are reused", again({"--samples": str(most)})
     if result.run["problems"]["name"] == "demo":
         command = f"{program} benchmark run --model smollm2-135m --prompts humaneval --greedy"
         yield "a real benchmark; your own --model is a .gguf file, a directory, a hub id or a server's URL", command
@@ -118,9 +118,9 @@ def _rates(result: Result, has_own_ks: bool) -> Table:
     table.columns[1].justify = table.columns[2].justify = "right"
     rates = result.rates
     meaning = "the source parses" if list(result.run["problems"]["languages"]) == ["python"] else "samples that compile"
-    table.add_row(
-        "compile rate", format_percent(rates["compile_rate"]), format_interval(rates["compile_rate"]), meaning
-    )
+    if result.agent is None:  # an agent's compile rate mostly counts empty patches
+        compiled = rates["compile_rate"]
+        table.add_row("compile rate", format_percent(compiled), format_interval(compiled), meaning)
     if (bad := rates.get("bad_edit_rate")) is not None:
         table.add_row("bad edits", format_percent(bad), format_interval(bad), "answers whose edit can't be applied")
     right = "compiles (there are no tests)" if result.judged_by == "compile" else "is right"

@@ -86,7 +86,7 @@ def _incomplete(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _not_judged(run: _JudgedRun) -> Iterator[Caveat]:
     if unscored := run.result.unscored:
-        what = f"{pluralise(unscored, 'sample')} could not be judged, and no rate counts them"
+        what = f"{pluralise(unscored, 'sample')} could not be judged, and no rate includes them"
         advice = "their lines in the file of samples say why"
         yield Caveat("not_judged", what, advice, len(run.symptoms.not_judged.problems) or None, unscored)
 
@@ -171,7 +171,7 @@ def _in_process(run: _JudgedRun) -> Iterator[Caveat]:
     if shared := [problem for problem in run.problems if problem.shares_process]:
         what = (
             f"the tests of {len(shared)} of {pluralise(len(run.problems), 'problem')} ran in the answer's own process, "
-            "where a pass proves less: an answer that tries to can forge it"
+            "so a cheating answer could forge a pass"
         )
         yield run.on_problems("in_process", shared, what, "read some answers if the model was trained against a judge")
 

@@ -144,7 +144,7 @@ def summarize(
     tokens = totals.tokens(spans.generation_s, symptoms.only_reasoning.samples)
     notes = []
     if run["model"].get("engine") == "openai":
-        notes.append("a server ran the model: where that is another machine, its hardware is in no figure")
+        notes.append("a server ran the model; the hardware figures do not include a remote server")
     if "cluster" in run:
         notes.append("other machines judged, and their hardware is in no figure")
     result = Result(

@@ -172,6 +172,10 @@ def test_an_engine_without_options(tmp_path: Path) -> None:
         )
 
 
+def test_an_address_without_its_scheme() -> None:
+    assert "put http:// before it" in complaint("127.0.0.1:8000/v1#good")
+
+
 def test_an_unknown_engine() -> None:
     said = complaint("smollm2-135m", "lamacpp")
     assert "did you mean 'llamacpp'" in said

@@ -105,9 +105,9 @@ class CycleOptions(Options):
         float | None,
         Option(metavar="SHARE", help="The share of problems that choose the best cycle.", show_default="0.1"),
     ] = None
-    keep: Annotated[
-        Keep, Option(help="Keep the correct samples, or each problem's best samples if they compile.")
-    ] = Keep.ACCEPTED
+    keep: Annotated[Keep, Option(help="Keep the correct samples, or each problem's best samples if they compile.")] = (
+        Keep.ACCEPTED
+    )
     per_problem: Annotated[
         int | None, Option(metavar="N", help="The most samples that are kept of one problem.", show_default="4")
     ] = None

@@ -147,7 +147,8 @@ def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
     if (official := result.swe_bench) is not None and official.official_rate is not None:
         of_all = f"{official.resolved} resolved of all {official.asked}, judged or not"
         yield "official rate", Cell(f"{official.official_rate:.1%}", of_all)
-    yield "compile rate", rate_cell(row.compile_rate)
+    if result.agent is None:  # an agent's compile rate mostly counts empty patches
+        yield "compile rate", rate_cell(row.compile_rate)
     if (solved_later := solved_in_any_try(result)) is not None:
         yield "solved", Cell(f"{solved_later} of {row.total}", f"problems; {result.solved} at the first try")
     elif row.solved is not None and row.total is not None:

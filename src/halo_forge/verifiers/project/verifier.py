@@ -42,6 +42,7 @@ from halo_forge.verifiers.python.interpreter import own_interpreter
 from halo_forge.verifiers.safe_errors import own_exception
 
 _BUILD_AND_TEST_S = 55.0  # beyond the run's limit for a program, which makes a minute by default
+_NO_REPORT = "its command 'test' writes no report of a test to $REPORT"
 _TMP_MB = 1024  # beyond the tree
 _CACHE, _STORED = "references", "baseline.json"
 _MAX_NAMED = 5  # definitions in a note
@@ -129,6 +130,8 @@ class ProjectVerifier:
         if not project.reference:
             if faults and (shared := faults & self._untouched(problem).faults):
                 raise JudgeError(f"the project does not work here, with or without this answer: {min(shared)}")
+            if run.built and not run.report and not _mentions_report(project):  # then no answer could pass
+                raise JudgeError(f'{_NO_REPORT}; with pytest, add --junitxml="$REPORT"')
             return
         if faults:  # the machine may have changed since the reference passed
             self._reference(problem, key, trusts_cache=False)
@@ -348,11 +351,17 @@ def _signs_of_a_fault(
     if lacks_test_names(run.report):
         signs.add("cargo names no tests in its report; run it without -q")
     elif run.execution.exit_code == 0 and not run.tests:
-        signs.add("its command 'test' writes no report of a test to $REPORT")
+        signs.add(_NO_REPORT)
     elif run.execution.exit_code == 0 or is_whole:
         absent = (test for test in results_of(expected, run.tests) if test.status in (Status.MISSING, Status.SKIPPED))
         signs |= {f"the test {quote(test.name)} is not run" for test in absent}
     return signs
+
+
+def _mentions_report(project: Project) -> bool:
+    """Whether any command or file of the project names the variable that has the report's path."""
+    texts = (project.test, project.build, project.dependencies.setup, *map(project.text, project.paths()))
+    return any("REPORT" in text for text in texts if text)
 
 
 def _is_for_the_answer(missing: str, project: Project) -> bool:
