@@ -27,8 +27,8 @@ def format_points(value: float) -> str:
     return f"{round(100 * value, 1) + 0.0:+.1f}"
 
 
-def format_upper_bound(value: float) -> str:
-    """Like `format_points`, but a bound just below 0 keeps its sign, because the interval then excludes 0."""
+def format_bound(value: float) -> str:
+    """Like `format_points`, but a bound just below 0 keeps its sign, because the interval may then exclude 0."""
     return f"{round(100 * value, 9) + 0.0:+.1f}"
 
 
@@ -80,7 +80,7 @@ def sentence(pair: Pair, pairs: int) -> str:
         return f"{start}no verdict: {pair.why_not}."
     interval = "no interval (a single problem)"
     if pair.low is not None and pair.high is not None:
-        interval = f"95% CI [{format_points(pair.low)}, {format_upper_bound(pair.high)}]"
+        interval = f"95% CI [{format_points(pair.low)}, {format_bound(pair.high)}]"
     corrected = f" (Holm, {pairs} pairs)" if pairs > 1 else ""
     if pair.look_alpha is not None:
         corrected += ", both allowing for the interim analyses of benchmark decide"
@@ -214,7 +214,7 @@ def comparison_table(comparison: Comparison) -> Table:
         if pair is not None and pair.difference is not None:
             bounds = ""
             if pair.low is not None and pair.high is not None:
-                bounds = f"{format_points(pair.low)} to {format_upper_bound(pair.high)}"
+                bounds = f"{format_points(pair.low)} to {format_bound(pair.high)}"
             difference = Cell(f"{format_points(pair.difference)} pts", bounds, tone_of(pair))
         p = "" if pair is None else UNKNOWN if pair.p_holm is None else format_p(pair.p_holm)
         first, *further = ({comparison.measure(k): pass_at_k_cell(row, k)} for k in comparison.ks)

@@ -8,7 +8,7 @@ from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.gate import Candidate, GateOutcome, Requirement, Rule
 from halo_forge.comparison.types import Comparison
 from halo_forge.errors import pluralise
-from halo_forge.report.comparison_text import format_points
+from halo_forge.report.comparison_text import format_bound, format_points
 
 
 def gate_lines(comparison: Comparison | Leaderboard) -> list[tuple[GateOutcome, str]]:
@@ -66,7 +66,7 @@ def claims(rule: Rule, baseline: str) -> tuple[str, str]:
 def _bound(value: float, rule: Rule) -> str:
     """Format an interval's bound in points, with a second decimal if it is very close to the margin."""
     is_close = rule.margin_points and abs(100 * abs(value) - rule.margin_points) < 0.05
-    return f"{100 * value:+.2f}" if is_close else format_points(value)
+    return f"{100 * value:+.2f}" if is_close else format_bound(value)
 
 
 def rounded_up(number: int) -> int:

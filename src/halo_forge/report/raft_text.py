@@ -18,9 +18,9 @@ from halo_forge.report.comparison_text import (
     Cell,
     Table,
     energy_cell,
+    format_bound,
     format_p,
     format_points,
-    format_upper_bound,
     rate_cell,
 )
 from halo_forge.report.terminal import format_percent, format_seconds, warning
@@ -88,7 +88,7 @@ def difference_in_words(found: PairedDifference) -> str:
     """A difference as text, such as ``pass@1 +12.3 points (+4.1 to +20.5): better``."""
     bounds = "no interval"
     if found.low is not None and found.high is not None:
-        bounds = f"{format_points(found.low)} to {format_upper_bound(found.high)}"
+        bounds = f"{format_points(found.low)} to {format_bound(found.high)}"
         if found.verdict == UNDECIDED and (found.low > 0 or found.high < 0):
             bounds += f", but p = {format_p(found.p_value)}"
     return f"{measure_in_words(found.measure)} {format_points(found.value)} points ({bounds}): {found.verdict}"

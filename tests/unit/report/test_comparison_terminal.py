@@ -10,7 +10,7 @@ from rich.console import Console
 from halo_forge.comparison.build import build_comparison
 from halo_forge.comparison.types import Comparison
 from halo_forge.report.comparison_terminal import render
-from halo_forge.report.comparison_text import format_p, format_points, format_upper_bound, headline, sentence
+from halo_forge.report.comparison_text import format_bound, format_p, format_points, headline, sentence
 from support.comparing import changed, discordant, result
 
 
@@ -90,7 +90,7 @@ def test_of_equals_none_is_the_best() -> None:
 
 def test_points() -> None:
     assert [format_points(value) for value in (0.0314, -0.02, 0.0, -0.0001)] == ["+3.1", "-2.0", "+0.0", "+0.0"]
-    assert [format_upper_bound(value) for value in (-1e-9, -1e-17, 0.0314)] == ["-0.0", "+0.0", "+3.1"]
+    assert [format_bound(value) for value in (-1e-9, -1e-17, 0.0314)] == ["-0.0", "+0.0", "+3.1"]
 
 
 def test_sentences_of_special_pairs() -> None:
