@@ -449,10 +449,10 @@ def test_the_server_says_what_llama_cpp_says_in_process(
         contextlib.closing(SingleTurn(LlamaCppEngine(file, settings, LONGEST_PROMPT))) as inside,
         contextlib.closing(SingleTurn(OpenAIEngine(parse_address(address, {}), settings, key=LLAMA_KEY))) as outside,
     ):
-        said = {
-            key: replace(sample, think_tokens=None, model=file.name) for key, sample in drawn(inside, *requests).items()
-        }
-        assert drawn(outside, *requests) == said  # a server does not say how much of it was thinking
+        # A server does not say how much of it was thinking, but does say that nothing came from its cache.
+        of_a_server = {"think_tokens": None, "cached_tokens": 0, "model": file.name}
+        said = {key: replace(sample, **of_a_server) for key, sample in drawn(inside, *requests).items()}
+        assert drawn(outside, *requests) == said
 
 
 def test_a_gpu_build_of_llama_cpp_is_not_treated_as_a_processor(
