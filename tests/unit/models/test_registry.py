@@ -55,7 +55,7 @@ def test_a_directory_with_a_gguf_in_it(tmp_path: Path) -> None:
     assert f"{tmp_path}/tiny.gguf" in complaint(str(tmp_path))
 
 
-@pytest.mark.parametrize("model", ["localhost:8000/v1", "", "/", "\0", "x" * 5000])
+@pytest.mark.parametrize("model", ["ftp://localhost/v1", "", "/", "\0", "x" * 5000])
 def test_what_is_not_supported_is_told_what_is(model: str) -> None:
     assert "scripted:FILE" in complaint(model) or "directory" in complaint(model)
 
