@@ -11,6 +11,7 @@ from typing import Any
 
 from halo_forge.errors import ModelError, UserError, did_you_mean
 from halo_forge.models.registry import EngineRequest, check_request, find_model
+from halo_forge.plan import total
 from halo_forge.result import Result
 from halo_forge.runs.fields import several
 from halo_forge.runs.spec import RunSettings
@@ -90,11 +91,7 @@ def teacher_cost(result: Result) -> JSONObject:
     dollars = [None if result.cost is None else result.cost.total, *(one.cost for one in result.later_tries.values())]
     return {
         "name": result.model,
-        "prompt_tokens": _total([one.prompt_tokens for one in tries]),
-        "completion_tokens": _total([one.completion_tokens for one in tries]),
-        "usd": _total(dollars),
+        "prompt_tokens": total(one.prompt_tokens for one in tries),
+        "completion_tokens": total(one.completion_tokens for one in tries),
+        "usd": total(dollars),
     }
-
-
-def _total(parts: list[Any]) -> Any:
-    return None if None in parts else sum(parts)
