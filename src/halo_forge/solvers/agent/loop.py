@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import logging
 import threading
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, replace
 from typing import Protocol
@@ -18,6 +18,7 @@ from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.errors import JudgeError
 from halo_forge.models.base import SamplingSettings, sample_seed
 from halo_forge.models.messages import BASH, SEED_SPACE, Prompt, Reply, Request, conversation
+from halo_forge.plan import total
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.agent.replies import step_of
 from halo_forge.store.steps import StepLog
@@ -220,9 +221,9 @@ class _Player:
             patch,
             SampleForm.PATCH,
             finish if steps else FinishReason.CONTEXT,
-            n_tokens=_total(step.n_tokens for step in steps),
-            prompt_tokens=_total(step.prompt_tokens for step in steps),
-            think_tokens=_total(step.think_tokens for step in steps),
+            n_tokens=total(step.n_tokens for step in steps),
+            prompt_tokens=total(step.prompt_tokens for step in steps),
+            think_tokens=total(step.think_tokens for step in steps),
             cached_tokens=sum(cached) if cached else None,  # servers leave the count out if it is 0
             seed=self._seed(),
             model=next(of_other_model, None) or next((step.model for step in steps if step.model), None),
@@ -233,9 +234,3 @@ class _Player:
 
 def _without_echo(step: Step) -> Step:
     return replace(step, echo=None, calls=tuple(replace(call, echo=None) for call in step.calls))
-
-
-def _total(counts: Iterable[int | None]) -> int | None:
-    """The sum; ``None`` if a count is not known."""
-    listed = list(counts)
-    return None if None in listed else sum(filter(None, listed))
