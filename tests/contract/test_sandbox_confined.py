@@ -153,6 +153,25 @@ def test_its_own_files_work_as_usual(box: Box) -> None:
     assert (execution.stdout, execution.stderr) == (b"1\n750 5 2\n600\n2\n3\n1\na\nfifo\nlink\nprivate\n", b"")
 
 
+@pytest.mark.parametrize(
+    "removal",
+    ["os.rename('a', 'gone')", "os.rmdir('a/b'); os.rmdir('a')", "os.mkdir('c'); os.rename('a', 'c')"],
+    ids=["renamed", "removed", "renamed over another"],
+)
+def test_a_link_in_place_of_a_used_directory_does_not_lead_out(box: Box, open_directory: Path, removal: str) -> None:
+    """The monitor remembers directories. Landlock does not stop `stat`, so the monitor alone decides here."""
+    (open_directory / "b").mkdir()
+    (open_directory / "b/file").touch()
+    used = f"os.makedirs('a/b'); os.path.exists('a/b/file'); {removal}; os.symlink('{open_directory}', 'a')"
+    checked = f"{used}; assert not os.path.exists('a/b/file')"
+    assert succeeding(box, checked) == [checked]
+
+
+def test_a_link_in_place_of_a_directory_of_the_last_run_does_not_lead_out(box: Box, open_directory: Path) -> None:
+    box.sh("mkdir a; test -e a/file")
+    assert box.sh(f"ln -s {open_directory} a; test -e a/file || echo hidden").stdout == b"hidden\n"
+
+
 def test_every_run_is_fresh_whatever_the_last_one_left(box: Box) -> None:
     box.sh(
         "touch /dev/shm/left; n=$(printf %0200d 0); mkdir $n; for i in $(seq 24); do mkdir a; mv $n a; mv a $n; done"

@@ -175,7 +175,10 @@ class FileCalls:
         syscall(self._numbers["linkat"], AT_FDCWD, source.real, AT_FDCWD, target, 0 if source.link else _FOLLOW)
 
     def unlinkat(self, caller: Caller, at: int, path: int, flags: int, *_: int) -> None:
-        (os.rmdir if flags & _REMOVEDIR else os.unlink)(self._to_change(caller, at, path).real)
+        node = self._to_change(caller, at, path)
+        if S_ISDIR(node.mode):
+            self._view.forget_directories()
+        (os.rmdir if flags & _REMOVEDIR else os.unlink)(node.real)
 
     def renameat2(self, caller: Caller, old_at: int, old: int, new_at: int, new: int, flags: int, *_: int) -> None:
         source, target = self._to_change(caller, old_at, old), self._to_change(caller, new_at, new)
@@ -183,6 +186,8 @@ class FileCalls:
             raise error(errno.EINVAL)
         if flags & _RENAME_NOREPLACE and target.mode:
             raise error(errno.EEXIST)
+        if S_ISDIR(source.mode) or S_ISDIR(target.mode):
+            self._view.forget_directories()
         try:
             os.rename(source.real, target.real)
         except OSError as failure:

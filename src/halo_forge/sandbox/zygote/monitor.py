@@ -48,7 +48,7 @@ class Monitor:
     ) -> None:
         self.listener = -1
         self.processes = ProcessCalls(tops)
-        view = View(table, self.processes.is_member, aliases)
+        self._view = view = View(table, self.processes.is_member, aliases)
         handlers = FileCalls(view, numbers, self.processes.clone).handlers()
         handlers |= SocketCalls(view).handlers() | self.processes.handlers()
         if aliases:
@@ -64,6 +64,7 @@ class Monitor:
     def listen(self, listener: int) -> None:
         """Start monitoring a new job, given the listener descriptor of its seccomp filter."""
         self.stop()
+        self._view.forget_directories()
         self.listener = listener
         try:  # noqa: SIM105 - importing contextlib takes longer than all that is done here
             ioctl(listener, _SET_FLAGS, _SYNC_WAKE_UP)  # caller and monitor take turns on one CPU

@@ -69,6 +69,11 @@ class View:
         self._root = _stat_node(b"", *table[b"/"])
         self._writable = tuple({real + b"/" for real, access in table.values() if access == WRITE})
         self._cache: dict[bytes, Node] = {}  # path -> what it names, if no job can change that
+        self._directories: dict[bytes, Node] = {}  # path without links -> a directory that a job may change
+
+    def forget_directories(self) -> None:
+        """Call this before each job, and whenever a job moves or removes a directory."""
+        self._directories.clear()
 
     def find(self, caller: Caller, directory: int, path: bytes, *, follow: bool) -> Node:
         """Resolve `path` relative to the caller's descriptor `directory`. The last component need not exist.
@@ -85,6 +90,14 @@ class View:
             if not start.startswith(b"/"):
                 raise error(errno.ENOTDIR)
             path = start + b"/" + path
+        above, _, name = path.rpartition(b"/")
+        if name not in (b"", b".", b"..") and (known := self._directories.get(above)) is not None:
+            known = self._child(caller, known, name)
+            if not (known.link and follow):
+                return known
+        return self._walk(caller, path, follow)
+
+    def _walk(self, caller: Caller, path: bytes, follow: bool) -> Node:
         names = path.rstrip(b"/").split(b"/")[::-1]
         must_be_directory = path.endswith(b"/")
         nodes, links, steps, cache = [self._root], 0, 0, self._cache
@@ -114,7 +127,9 @@ class View:
         if must_be_directory and nodes[-1].mode and not S_ISDIR(nodes[-1].mode):
             raise error(errno.ENOTDIR)
         if is_fixed and len(path) <= _MAX_CACHED_PATH:
-            self._remember(path, nodes[-1])
+            _remember(self._cache, path, nodes[-1])
+        if len(nodes) > 1 and nodes[-2].access == WRITE and len(nodes[-2].path) <= _MAX_CACHED_PATH:
+            _remember(self._directories, nodes[-2].path, nodes[-2])
         return nodes[-1]
 
     def descriptor(self, caller: Caller, number: int) -> Node:
@@ -159,13 +174,8 @@ class View:
         else:
             raise error(errno.ENOENT)
         if node.mode and not self.may_change(node):
-            self._remember(path, node)
+            _remember(self._cache, path, node)
         return node
-
-    def _remember(self, path: bytes, node: Node) -> None:
-        if len(self._cache) >= _MAX_CACHED:
-            self._cache.clear()
-        self._cache[path] = node
 
     def _in_proc(self, caller: Caller, parent: Node, name: bytes, path: bytes) -> Node:
         """Resolve a name in /proc. A process sees its own directory, and only what `ps` needs of the job's others.
@@ -186,6 +196,12 @@ class View:
         elif parent.access == _OTHER_PROCESS and name in _OF_OTHER_PROCESSES:
             return _stat_node(path, path, _OTHER_PROCESS)
         raise error(errno.ENOENT)
+
+
+def _remember(cache: dict[bytes, Node], path: bytes, node: Node) -> None:
+    if len(cache) >= _MAX_CACHED:
+        cache.clear()
+    cache[path] = node
 
 
 def _link_of(caller: Caller, number: int) -> bytes:
