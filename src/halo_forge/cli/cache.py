@@ -9,6 +9,7 @@ from halo_forge.cli.terminal import note, out
 from halo_forge.cli.verbs.tools import CacheOptions
 from halo_forge.dependencies.swe_bench import cache as swe_bench
 from halo_forge.errors import UserError, pluralise, quote
+from halo_forge.report.plan_text import format_bytes
 from halo_forge.report.terminal import plain_table
 
 _ALL = "all"
@@ -43,12 +44,12 @@ def run_cache(options: CacheOptions) -> None:
         if entries := _entries(root / kind):
             size = sum(map(directory_bytes, entries))
             limit = f"; limit {swe_bench.limit_bytes() / 1e9:g} GB" if kind == swe_bench.KIND else ""
-            table.add_row(kind, _size(size), str(len(entries)), content + limit)
+            table.add_row(kind, format_bytes(size), str(len(entries)), content + limit)
             total += size
     if table.rows:
         out().print(table)
         out().print()
-    out().print(f"{_size(total)} in {root}" + "; --clear PART frees a part" * bool(total), soft_wrap=True)
+    out().print(f"{format_bytes(total)} in {root}" + "; --clear PART frees a part" * bool(total), soft_wrap=True)
 
 
 def _clear(part: Path) -> None:
@@ -58,7 +59,3 @@ def _clear(part: Path) -> None:
 
 def _entries(part: Path) -> list[Path]:
     return [entry for entry in part.glob("*") if entry.is_dir()]
-
-
-def _size(size: int) -> str:
-    return f"{size / 1e9:.1f} GB" if size >= 1e9 else f"{size / 1e6:.0f} MB"

@@ -8,13 +8,13 @@ this try (the Kaplan-Meier estimate): those of the same problem or, if there are
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from fractions import Fraction
-from typing import Any
 
 from halo_forge.errors import ResultFileError, pluralise, quote_path
 from halo_forge.metrics import mean_pass_at_k
+from halo_forge.plan import total
 from halo_forge.problems.base import ProblemSet
 from halo_forge.result import LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
 from halo_forge.results.caveats import caveats_of_tries
@@ -70,7 +70,7 @@ class AfterTries(Result):
         used = [one for number, one in result.all_tries.items() if number <= tries]
         solved, cost = sum(c > 0 for _, c in counts.values()), result.cost
         if cost is not None:
-            cost = cost.model_copy(update={"total": _sum([cost.total, *(one.cost for one in used[1:])])})
+            cost = cost.model_copy(update={"total": total([cost.total, *(one.cost for one in used[1:])])})
         changed = {
             "problems": {
                 name: result.problems[name].model_copy(update={"n": n, "c": c, "compiled": None})
@@ -79,8 +79,8 @@ class AfterTries(Result):
             "passed": None,
             "solved": solved,
             "tokens": TokenCount(
-                prompt=_sum([one.prompt_tokens for one in used]),
-                completion=_sum([one.completion_tokens for one in used]),
+                prompt=total(one.prompt_tokens for one in used),
+                completion=total(one.completion_tokens for one in used),
             ),
             "cost": cost,
             "timing": Timing(),
@@ -100,10 +100,6 @@ def solved_in_any_try(result: Result) -> int | None:
     if not result.later_tries or result.problems is None:
         return None
     return sum(bool(count.c or any(one.c for one in count.tries.values())) for count in result.problems.values())
-
-
-def _sum(values: Sequence[Any]) -> Any:
-    return None if None in values else sum(values)
 
 
 def tries_of(result: Result, files: RunFiles) -> Iterator[tuple[int, JudgedSample]]:

@@ -22,13 +22,12 @@ from halo_forge.sandbox.workspace import File, Workspace
 from halo_forge.sandbox.workspace.shell import PROGRAMS
 from halo_forge.types import CommandResult, KilledBy, Problem
 from halo_forge.verifiers.base import JudgeContext, Verifier
-from halo_forge.verifiers.project.git_patches import file_content, make_patch
+from halo_forge.verifiers.project.git_patches import file_content, fitting_a_patch, make_patch
 from halo_forge.verifiers.project.instance.workspace import final_patch, open_workspace
 from halo_forge.verifiers.registry import AutoVerifier
 from halo_forge.verifiers.repository.jobs import with_visible_files
 from halo_forge.verifiers.repository.originals import Originals
 
-_MAX_FILE_BYTES, _MAX_PATCH_BYTES, _MAX_FILES = 16 * MEBIBYTE, 64 * MEBIBYTE, 5000  # changes beyond these are dropped
 _OUTPUT_MB, _DISK_MB = 64, 4096  # a careless grep in django prints 35 MB
 _MIN_MEMORY_MB, _PROCESSES = 4096, 512
 _WALL_PER_CPU = 2  # the limit on elapsed time only ends commands that wait
@@ -179,16 +178,9 @@ class AgentWorkspaces:
 
     def _patch(self, project: Project, workspace: Workspace) -> str:
         """The changes to the editable files. A project has no links, so a link counts as no file."""
-        sizes: list[int] = []
-
-        def counts(path: str, size: int) -> bool:
-            is_kept = project.is_editable(path) and project.is_visible(path) and ".git" not in path.lower().split("/")
-            if not is_kept or size > _MAX_FILE_BYTES or sum(sizes) > _MAX_PATCH_BYTES or len(sizes) >= _MAX_FILES:
-                return False
-            sizes.append(size)
-            return True
-
-        changes = workspace.changes(counts)
+        changes = workspace.changes(
+            fitting_a_patch(lambda path: project.is_editable(path) and project.is_visible(path))
+        )
         files = {path: file for path, file in changes.items() if file is not None and file.link is None}
         executable = frozenset(path for path, file in files.items() if file.executable)
         new = Tree({path: file.content for path, file in files.items()}, executable)

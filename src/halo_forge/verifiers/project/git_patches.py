@@ -9,7 +9,7 @@ from __future__ import annotations
 import io
 import re
 import tarfile
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
@@ -22,6 +22,8 @@ from halo_forge.verifiers.extract import Refusal
 from halo_forge.verifiers.project.command import archive, encoded
 
 NO_CHANGE = "no editable file was changed"
+MAX_PATCH_BYTES = 64 * 1024**2
+_MAX_FILE_BYTES, _MAX_FILES = 16 * 1024**2, 5000
 _LIMITS = ResourceLimits(
     cpu_s=60, memory_mb=2048, output_bytes=1024**2, file_mb=512, tmp_mb=1024, processes=64, address_space=False
 )
@@ -70,6 +72,22 @@ def file_content(project: Project, path: str) -> bytes:
     if path in project.files:
         return encoded(project.files[path])
     return project.tree.files[path]
+
+
+def fitting_a_patch(is_wanted: Callable[[str], bool]) -> Callable[[str, int], bool]:
+    """A filter for one call of `Workspace.changes`. It keeps the wanted files until a patch's limits are reached."""
+    files = total_bytes = 0
+
+    def fits(path: str, size: int) -> bool:
+        nonlocal files, total_bytes
+        if ".git" in path.lower().split("/") or not is_wanted(path):
+            return False
+        if size > _MAX_FILE_BYTES or files >= _MAX_FILES or total_bytes + size > MAX_PATCH_BYTES:
+            return False
+        files, total_bytes = files + 1, total_bytes + size
+        return True
+
+    return fits
 
 
 def make_patch(context: JudgeContext, project: Project, new: Tree, deleted: frozenset[str]) -> str:

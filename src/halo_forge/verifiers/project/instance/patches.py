@@ -24,10 +24,10 @@ from halo_forge.verifiers.extract.blocks import find_fences
 from halo_forge.verifiers.project import own_tests
 from halo_forge.verifiers.project.changes import BadEdit
 from halo_forge.verifiers.project.command import encoded
+from halo_forge.verifiers.project.git_patches import MAX_PATCH_BYTES
 from halo_forge.verifiers.project.instance import script
 from halo_forge.verifiers.project.instance.checkout import ENTER, GIT, LIMITS, Tools, read_archive
 
-MAX_PATCH_BYTES = 64 * 1024**2
 _LIMITS = replace(LIMITS, cpu_s=120, file_mb=256, output_bytes=4 * 1024**2)
 _NOT_APPLIED = 65  # an exit status
 _DIFF_START = re.compile(r"^(?:diff --git |--- \S.*\n\+\+\+ )", re.M)

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from pathlib import PurePosixPath
-
 from halo_forge.dependencies.swe_bench.environments import LAYER_VARIABLE
 from halo_forge.errors import JudgeError, SandboxError, last_line
 from halo_forge.sandbox.base import WORKDIR
 from halo_forge.sandbox.workspace import Workspace
+from halo_forge.verifiers.project.git_patches import fitting_a_patch
 from halo_forge.verifiers.project.instance import checkout, patches
 from halo_forge.verifiers.project.instance.script import TREE
 from halo_forge.verifiers.project.instance.verifier import Prepared
@@ -19,7 +18,6 @@ rm -f "$TMPDIR"/{{{checkout.GIT},{checkout.FILES},{checkout.LAYER}}}
 git update-index -q --refresh
 git config gc.auto 0
 """
-_MAX_FILE_BYTES, _MAX_FILES = 16 * 1024**2, 5000  # changes beyond these are dropped
 _CACHES = frozenset({"__pycache__", ".pytest_cache", ".mypy_cache", ".hypothesis", ".tox"})
 
 
@@ -61,15 +59,5 @@ def open_workspace(prepared: Prepared) -> Workspace:
 
 def final_patch(prepared: Prepared, workspace: Workspace) -> str:
     """The changes in the workspace as a patch, without caches and without the files that git ignores."""
-    sizes: list[int] = []
-
-    def counts(path: str, size: int) -> bool:
-        parts = PurePosixPath(path.lower()).parts
-        if not _CACHES.isdisjoint(parts) or ".git" in parts or size > _MAX_FILE_BYTES:
-            return False
-        if len(sizes) >= _MAX_FILES or sum(sizes) + size > patches.MAX_PATCH_BYTES:
-            return False
-        sizes.append(size)
-        return True
-
-    return patches.to_patch(workspace.changes(counts), prepared.git(), prepared.tools)
+    changes = workspace.changes(fitting_a_patch(lambda path: _CACHES.isdisjoint(path.lower().split("/"))))
+    return patches.to_patch(changes, prepared.git(), prepared.tools)
