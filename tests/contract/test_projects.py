@@ -150,6 +150,12 @@ def test_a_project_that_does_not_work_is_not_the_model_s_failure(
     assert words in verdict.detail.splitlines()[0]
 
 
+def test_a_missing_python_package_names_the_option(judges: Judges) -> None:
+    project = {"files": {"a.py": ""}, "editable": ["a.py"], "test": "$PYTHON -m absent", "reference": {"a.py": "a = 1"}}
+    cause = verdict_of(judges, project, {"a.py": "a = 1"}).detail.splitlines()[0]
+    assert cause.endswith("'absent' is missing; name an environment that has it with --python")
+
+
 def test_a_command_that_only_exits_with_a_status_is_not_the_model_s_failure(judges: Judges) -> None:
     project = {"files": {"a.c": "int a;"}, "editable": ["a.c"], "test": "grep -q 42 a.c", "expected_tests": ["a"]}
     verdict = of_c(judges, "a.c\n```c\nint a = 42;\n```", project)

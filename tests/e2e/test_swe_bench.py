@@ -143,6 +143,13 @@ def test_an_instance_that_cannot_be_trusted_is_not_judged(halo: CommandLine, mac
     assert (halo.directory / "results/set.keep.txt").read_text().split() == ["acme__shapes-1"]
 
 
+def test_a_script_that_does_not_apply_the_test_patch_is_named(halo: CommandLine, machine: Machine) -> None:
+    halo.write("set.jsonl", machine.shapes.record(eval_script="python -m pytest -rA tests"))
+    halo.write("preds.jsonl", prediction(machine.shapes.patch({SOURCE: FIXED})))
+    machine.score(halo)
+    assert "; the eval_script has to apply the test patch itself\n" in verdicts(halo)[0]["detail"]
+
+
 def test_a_missing_commit_of_every_instance_is_one_line(halo: CommandLine, machine: Machine) -> None:
     halo.write("set.jsonl", machine.shapes.record(base_commit="abcdef0123"))
     halo.write("preds.jsonl", prediction(""))

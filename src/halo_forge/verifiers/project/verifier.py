@@ -220,6 +220,8 @@ class ProjectVerifier:
             cause = f"exit status {run.execution.exit_code}"
         elif tests and all(test.status is Status.SKIPPED for test in tests):
             cause = "every test is reported as skipped"
+        elif cause.endswith(" is missing") and problem.language is Language.PYTHON and self._context.python is None:
+            cause += "; name an environment that has it with --python"
         return shorten(f"the project's own reference fails here: {cause}\n{verdict.detail or run.output}")
 
     def _untouched(self, problem: Problem) -> _Baseline:

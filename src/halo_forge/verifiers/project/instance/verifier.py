@@ -244,7 +244,7 @@ class InstanceVerifier:
                 return f"the gold patch fails here: {error}", 0.0
             gold = _test(prepared, changes, limits, keeps_bytecode=True)
             if not (verdict := _verdict(instance, gold, builder)).passed:
-                return f"the gold patch fails here: {_in_one_line(gold, verdict)}\n{verdict.detail}", 0.0
+                return f"the gold patch fails here: {_why_gold_fails(prepared, gold, verdict)}\n{verdict.detail}", 0.0
             if gold.bytecode:
                 of_tests = script.patched_paths([instance.test_patch, prepared.script])
                 checkout.store_bytecode(gold.bytecode, {*changes, *of_tests}, prepared.directory)
@@ -311,6 +311,14 @@ def _verdict(instance: Instance, run: _Run, builder: VerdictBuilder) -> Verdict:
         detail = f"the test command {how}, although its output reports no failure"
         return build(Outcome.RUNTIME_ERROR, detail=f"{detail}\n{output}", errors=detail, passed=0)
     return build(Outcome.ACCEPTED, passed=total)
+
+
+def _why_gold_fails(prepared: Prepared, run: _Run, verdict: Verdict) -> str:
+    of_tests = script.patched_paths([prepared.instance.test_patch])
+    is_missing = any(test.status is Status.MISSING for test in run.failed)
+    if is_missing and of_tests and of_tests.isdisjoint(script.patched_paths([prepared.script])):
+        return f"{_in_one_line(run, verdict)}; the eval_script has to apply the test patch itself"
+    return _in_one_line(run, verdict)
 
 
 def _in_one_line(run: _Run, verdict: Verdict) -> str:
