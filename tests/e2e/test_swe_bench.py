@@ -131,7 +131,7 @@ def test_an_instance_that_cannot_be_trusted_is_not_judged(halo: CommandLine, mac
     jsonschema.validate(result, schema())
     assert (result["pass_rate"], result["unscored"], list(result["by_category"])) == (1, 5, [REPOSITORY])
     assert result["swe_bench"] == {"asked": 7, "resolved": 1, "official_rate": 1 / 7, "official_images": False}
-    assert "1 resolved of all 7 instances" in answer.out
+    assert "1 resolved of 7 instances" in answer.out
     assert "did not run in SWE-bench's official images" in answer.out
     report = halo.json("r.swe-bench/report.json")
     assert (report["total_instances"], report["resolved_ids"]) == (7, ["acme__shapes-1"])
@@ -143,11 +143,14 @@ def test_an_instance_that_cannot_be_trusted_is_not_judged(halo: CommandLine, mac
     assert (halo.directory / "results/set.keep.txt").read_text().split() == ["acme__shapes-1"]
 
 
-def test_a_script_that_does_not_apply_the_test_patch_is_named(halo: CommandLine, machine: Machine) -> None:
-    halo.write("set.jsonl", machine.shapes.record(eval_script="python -m pytest -rA tests"))
-    halo.write("preds.jsonl", prediction(machine.shapes.patch({SOURCE: FIXED})))
+def test_common_mistakes_in_a_script_are_named(halo: CommandLine, machine: Machine) -> None:
+    quiet = machine.shapes.record(2)
+    quiet["eval_script"] = quiet["eval_script"].replace("-rA", "-q")
+    halo.write("set.jsonl", machine.shapes.record(1, eval_script="python -m pytest -rA --no-header tests"), quiet)
+    halo.write("preds.jsonl", prediction("", 1), prediction("", 2))
     machine.score(halo)
-    assert "; the eval_script has to apply the test patch itself\n" in verdicts(halo)[0]["detail"]
+    advice = [line["detail"].partition("\n")[0].rpartition("; ")[2] for line in verdicts(halo)]
+    assert advice == ["the eval_script has to apply the test patch itself", "check log_parser (pytest needs -rA)"]
 
 
 def test_a_missing_commit_of_every_instance_is_one_line(halo: CommandLine, machine: Machine) -> None:
@@ -170,6 +173,8 @@ def test_a_run_is_compared_with_published_reports(halo: CommandLine, machine: Ma
         answer = halo("benchmark", "compare", "r.json", path, "--format", "json")
         assert answer.status == 0, answer.err
         assert [one["solved"] for one in json.loads(answer.out)["models"]] == [1, resolved]
+    halo.write("other/django__django-x/report.json", {"django__django-x": {"resolved": True}})
+    assert "has none of the repositories" in halo("benchmark", "compare", "r.json", "other").complaint
 
 
 @pytest.mark.parametrize("sandbox", ["strict", "confined"])
@@ -255,7 +260,11 @@ def test_an_environment_is_built_once_despite_kills_and_a_second_run(halo: Comma
     env = {**machine.env, "XDG_CACHE_HOME": str(halo.directory / "cache")}
     patches = [shapes.patch({SOURCE: FIXED + "\n" * number}) for number in range(4)]
     patches += [shapes.patch({SOURCE: FIXED, "setup.py": "raise SystemExit\n"}), shapes.patch({"notes.txt": ""})]
-    halo.write("set.jsonl", shapes.record(environment=ENVIRONMENT))
+    needs_six = {
+        SOURCE: f"import six\n{FIXED}",
+        "setup.cfg": "[metadata]\nname=shapes\n[options]\ninstall_requires=six\n",
+    }
+    halo.write("set.jsonl", shapes.record(environment=ENVIRONMENT, patch=shapes.patch(needs_six)))
     halo.write("preds.jsonl", *map(prediction, patches))
     samples = halo.directory / "r.samples.jsonl"
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from halo_forge._util.files import Source, open_file, read_text, stem
 from halo_forge._util.privacy import without_home
-from halo_forge.errors import ResultFileError, quote_path
+from halo_forge.errors import ResultFileError, pluralise, quote_path
 from halo_forge.result import ProblemCount, Result
 from halo_forge.results.result_file import parse_object
 from halo_forge.store import JudgedSample
@@ -94,7 +94,9 @@ def read_report(data: JSONObject, source: Source) -> Result:
 def read_logs(folder: str) -> Result | None:
     """The result of a folder with the grader's ``INSTANCE/report.json`` files; ``None`` if it has none."""
     verdicts = {}
-    for file in sorted(Path(folder).glob(f"*__*[0-9]/{REPORT}")):
+    for file in sorted(Path(folder).glob(f"*__*/{REPORT}")):
+        if file.parent.suffix == ".swe-bench":  # the report of a whole run of halo-forge
+            continue
         source = Source(str(file), ResultFileError)
         with open_file(str(file), source) as stream:
             data = parse_object(read_text(stream, source), source)
@@ -125,15 +127,22 @@ def matched(results: Sequence[Result], notes: list[str]) -> list[Result]:
         if not any("__" in name or name in stated for name in asked):
             raise ResultFileError(f"{path} is a report of SWE-bench, and the other results are not; leave it out")
         verdicts = {name: stated[name] for name in asked if name in stated}
+        if result.run[_KIND] == _LISTS_RESOLVED and _repositories(asked).isdisjoint(_repositories(stated)):
+            raise ResultFileError(f"{path} has none of the repositories of the other results; name another report")
         if result.run[_KIND] == _LISTS_RESOLVED and (unlisted := [name for name in asked if name not in stated]):
             notes.append(f"{path} does not list {len(unlisted)} of the instances, which count as not resolved")
             verdicts |= dict.fromkeys(unlisted, False)
         if not verdicts:
             raise ResultFileError(f"{path} has none of the instances of the other results; name another report")
         if others := len(stated.keys() - verdicts.keys()):
-            notes.append(f"{path}: {others} instances that the other results have not judged are left out")
+            notes.append(f"{path}: left out {pluralise(others, 'instance')} that the other results have not judged")
         narrowed.append(_result(result.path, verdicts, result.run[_KIND], asked))
     return narrowed
+
+
+def _repositories(instances: Iterable[str]) -> set[str]:
+    """The repositories of some instances, as their ids name them: ``owner__name``."""
+    return {name.rpartition("-")[0] for name in instances}
 
 
 def _result(

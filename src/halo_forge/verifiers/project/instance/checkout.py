@@ -11,7 +11,7 @@ import re
 import tarfile
 from collections.abc import Mapping, Set
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
 
 from halo_forge.dependencies.store import DependencyError
@@ -137,10 +137,35 @@ class Tools:
         return self.context.run(replace(command, read_only=self.read_only, hidden=self.hidden))
 
 
+@dataclass(frozen=True, slots=True)
+class Wheels:
+    """Downloads the packages that pip has asked for in the sandbox, which has no network.
+
+    Use it only for the commit and its gold patch: a model's patch must not choose what is downloaded.
+    """
+
+    environment: Environment | None
+    repository: str
+    tick: Tick
+    _fetched: set[str] = field(default_factory=set)
+
+    def fetch_lacking(self, output: bytes) -> bool:
+        """Download what pip did not find, according to its `output`. Returns whether another try can get further.
+
+        Raises:
+            DependencyError: a package can't be downloaded.
+        """
+        lacking = set(_LACKING.findall(output.decode(errors="replace"))) - self._fetched
+        if self.environment is None or len(self._fetched) >= _MAX_WHEELS:
+            return False
+        for requirement in lacking:
+            self.environment.fetch_wheels(requirement, self.repository, self.tick)
+        self._fetched.update(lacking)
+        return bool(lacking)
+
+
 def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: Path, tick: Tick) -> None:
     """Install a commit, and store `GIT`, `FILES` and `LAYER` in `directory`.
-
-    There is no network in the sandbox. So each package that pip asks for is downloaded outside, and pip tries again.
 
     Raises:
         DependencyError: installing fails.
@@ -150,16 +175,12 @@ def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: 
     pre_install = "\n".join(map(script.adapted_command, recipe.pre_install))
     arguments = [commit, clone.last_tag(commit) or "", pre_install, script.adapted_command(recipe.install or ":")]
     arguments += [] if environment is None else [str(environment.python), environment.minor_version]
-    fetched: set[str] = set()
+    wheels = Wheels(environment, clone.repository, tick)
     while (ended := failure(execution := tools.run(_INSTALL, *arguments, files=pack), LIMITS)) is not None:
         if execution.killed_by is not None:
             raise DependencyError(f"installing the commit {ended[1]}")
-        lacking = set(_LACKING.findall(execution.stdout.decode(errors="replace"))) - fetched
-        if environment is None or not lacking or len(fetched) >= _MAX_WHEELS:
+        if not wheels.fetch_lacking(execution.stdout):
             raise DependencyError(f"the commit can't be installed: {_cause(execution)}")
-        for requirement in lacking:
-            environment.fetch_wheels(requirement, clone.repository, tick)
-        fetched |= lacking
     stored = read_archive(execution.result)
     for name in (GIT, FILES, LAYER):
         (directory / name).write_bytes(stored[name][1])

@@ -7,6 +7,7 @@ is installed, and the cache keeps the outcome.
 from __future__ import annotations
 
 import json
+import re
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterator
@@ -40,6 +41,7 @@ _CHECK = "check.json"
 _TIME_FACTOR, _SPARE_S = 10, 55.0  # an answer's CPU time: this multiple of gold's, plus these seconds and --time-limit
 _SHOWN_OUTPUT = 1500  # characters from the end of the log
 _INERT = (".py", ".pyi", ".txt", ".rst", ".md", ".html")  # an editable installation sees changes to these by itself
+_SAYS_PASSED = re.compile(r"\b[1-9]\d* passed\b|^OK\b", re.M)  # in the last line of pytest or unittest
 _TEST = f"""
 exec 8>>"$1"
 keeps_bytecode=$2
@@ -242,8 +244,8 @@ class InstanceVerifier:
                 changes = patches.apply(instance.gold, prepared.git(), prepared.tools).changes
             except BadEdit as error:
                 return f"the gold patch fails here: {error}", 0.0
-            gold = _test(prepared, changes, limits, keeps_bytecode=True)
-            if not (verdict := _verdict(instance, gold, builder)).passed:
+            gold, verdict = self._test_gold(prepared, changes, limits)
+            if not verdict.passed:
                 return f"the gold patch fails here: {_why_gold_fails(prepared, gold, verdict)}\n{verdict.detail}", 0.0
             if gold.bytecode:
                 of_tests = script.patched_paths([instance.test_patch, prepared.script])
@@ -258,6 +260,15 @@ class InstanceVerifier:
             why = f"{quote(broken[0].name)}: {broken[0].status}" if broken else messages.NO_TEST_REPORTED
             return f"the record has no gold patch, and its tests do not work here without one ({why})", 0.0
         return None, _seconds(empty.execution) if gold_s is None else gold_s
+
+    def _test_gold(self, prepared: Prepared, changes: Changes, limits: ResourceLimits) -> tuple[_Run, Verdict]:
+        """Run the tests with the gold patch. If it adds a dependency, download that and run them again."""
+        wheels = checkout.Wheels(prepared.tools.environment, prepared.instance.repository, self.tick)
+        while True:
+            run = _test(prepared, changes, limits, keeps_bytecode=True)
+            verdict = _verdict(prepared.instance, run, VerdictBuilder(Sample("", 0, "")))
+            if verdict.passed or not wheels.fetch_lacking(run.execution.stderr):
+                return run, verdict
 
 
 def _test(prepared: Prepared, changes: Changes, limits: ResourceLimits, *, keeps_bytecode: bool = False) -> _Run:
@@ -314,8 +325,10 @@ def _verdict(instance: Instance, run: _Run, builder: VerdictBuilder) -> Verdict:
 
 
 def _why_gold_fails(prepared: Prepared, run: _Run, verdict: Verdict) -> str:
+    if not run.statuses and _SAYS_PASSED.search(run.log):
+        return f"{messages.NO_TEST_REPORTED}, although some passed; check log_parser (pytest needs -rA)"
     of_tests = script.patched_paths([prepared.instance.test_patch])
-    is_missing = any(test.status is Status.MISSING for test in run.failed)
+    is_missing = run.statuses and any(test.status is Status.MISSING for test in run.failed)
     if is_missing and of_tests and of_tests.isdisjoint(script.patched_paths([prepared.script])):
         return f"{_in_one_line(run, verdict)}; the eval_script has to apply the test patch itself"
     return _in_one_line(run, verdict)
