@@ -84,6 +84,11 @@ class Step:
     anomalies: tuple[str, ...] = ()
     echo: dict[str, Any] | None = None
 
+    @property
+    def is_withheld(self) -> bool:
+        """Whether the server sent an error instead of the reply and its token counts, as it may for a broken call."""
+        return self.format_error is not None and not self.text and self.n_tokens is None
+
 
 @dataclass(frozen=True, slots=True)
 class Episode:

@@ -188,6 +188,8 @@ class AgentCount(_ResultModel):
     """replies without a usable call"""
     cut_replies: Count = 0
     """replies that reached the token limit"""
+    withheld_replies: Count = 0
+    """format errors for which the server sent no reply; the tokens and the cost do not include them"""
     max_context: Count | None = None
     """tokens of the longest conversation"""
     endings: dict[str, EndingCount] = {}

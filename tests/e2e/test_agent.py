@@ -89,6 +89,7 @@ def test_each_ending_is_named_and_the_files_are_judged_anyway(halo: CommandLine)
         "context": ["true", too_long],
         "format": broken,
         "recovers": [*broken[:1], said("", bash("rm twice.py"), finish="length"), FIX],
+        "unparsed": [said('<tool_call>{"name": "bash", "arguments": {"command": "ls"}}</tool_call>'), FIX],
     }
     answer, asked = play(halo, scripts, "--max-steps", "5")
     assert {name: (one["episode"]["ending"], one["outcome"]) for name, one in samples(halo).items()} == {
@@ -96,10 +97,24 @@ def test_each_ending_is_named_and_the_files_are_judged_anyway(halo: CommandLine)
         "context": ("context_full", "no_code"),
         "format": ("format_errors", "no_code"),
         "recovers": ("finished", "accepted"),
+        "unparsed": ("finished", "accepted"),
     }
     sent_back = [one for body in asked for message in body["messages"] for one in message.get("tool_calls", ())]
     assert not any("rm twice" in one["function"]["arguments"] or one["function"]["name"] != "bash" for one in sent_back)
-    assert "1 of 4 episodes ended with a full context and failed" in answer.out
+    assert "1 of 5 episodes ended with a full context and failed" in answer.out
+    result = halo.json("r.json")
+    assert (result["agent"]["withheld_replies"], result["tokens"]["completion"]) == (
+        1,
+        7 * (result["agent"]["steps"] - 1),
+    )
+    assert "do not include 1 broken tool call" in answer.out
+
+
+def test_a_command_in_text_may_write_markdown(halo: CommandLine) -> None:
+    markdown = "Usage:\n```bash\nls\n```\n```python\nprint(1 << 2)\n```\n"
+    first = said(f"I use cat <<END for that.\n```bash\ncat >a.md <<'END'\n{markdown}END\ncat a.md\n```")
+    play(halo, {"markdown": [first, "echo $((1 << 2))"]}, "--agent-format", "text")
+    assert outputs(samples(halo)["markdown"]) == [f"exit status 0\n{markdown}", "exit status 0\n4\n"]
 
 
 @pytest.mark.parametrize("sandbox", ["strict", pytest.param("confined", marks=pytest.mark.nightly)])

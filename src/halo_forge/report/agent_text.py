@@ -35,4 +35,7 @@ def effort_lines(result: Result) -> Iterator[str]:
             f"tokens per episode: {tokens.prompt / episodes:,.0f} in{cached}, {tokens.completion / episodes:,.0f} out; "
             f"longest conversation {agent.max_context or 0:,}"
         )
+    if agent.withheld_replies and tokens.completion is not None:
+        withheld = pluralise(agent.withheld_replies, "broken tool call")
+        yield f"tokens and cost do not include {withheld} that the server answered with an error"
     yield "episodes can differ even with the same seed, because cached prompts and the output of commands vary"

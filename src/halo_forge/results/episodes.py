@@ -19,6 +19,7 @@ class EpisodeTally:
     _commands: int = 0
     _format_errors: int = 0
     _cut_replies: int = 0
+    _withheld_replies: int = 0
     _max_context: int | None = None
 
     def add(self, episode: Episode, *, passed: bool) -> None:
@@ -29,6 +30,7 @@ class EpisodeTally:
             self._commands += len(step.calls)
             self._format_errors += step.format_error is not None
             self._cut_replies += step.is_cut
+            self._withheld_replies += step.is_withheld
             if step.prompt_tokens is not None and step.n_tokens is not None:
                 self._max_context = max(self._max_context or 0, step.prompt_tokens + step.n_tokens)
 
@@ -49,6 +51,7 @@ class EpisodeTally:
             commands=self._commands,
             format_errors=self._format_errors,
             cut_replies=self._cut_replies,
+            withheld_replies=self._withheld_replies,
             max_context=self._max_context,
             endings=endings,
         )

@@ -51,6 +51,7 @@ class AgentConfig:
         name: identifies the configuration in a run's identity.
         timeout_template: replaces `observation_template` for a command that ran out of time.
         command_pattern: finds the commands in a reply of the format ``text``, as its last group.
+        knows_here_documents: whether `command_pattern` is blind to the code fences inside a here-document.
         submit_lines: a command submits by printing one of these lines, and then the patch. If there are none, a reply
             without a command ends the episode, and the patch is made from the workspace.
         submits_on_failure: whether that command may have an exit status other than 0.
@@ -69,6 +70,7 @@ class AgentConfig:
     observation_template: str
     format_error_template: str
     command_pattern: str
+    knows_here_documents: bool = False
     timeout_template: str | None = None
     submit_lines: tuple[str, ...] = ()
     submits_on_failure: bool = False
@@ -97,9 +99,8 @@ class AgentConfig:
 
 def own_config(form: AgentFormat) -> AgentConfig:
     """halo-forge's own prompts and rules."""
-    return AgentConfig(
-        _NAME, form, _SYSTEM.format(how=_HOW[form]), "{{task}}", _OBSERVATION, _FORMAT_ERROR[form], _BLOCK
-    )
+    templates = _SYSTEM.format(how=_HOW[form]), "{{task}}", _OBSERVATION, _FORMAT_ERROR[form]
+    return AgentConfig(_NAME, form, *templates, _BLOCK, knows_here_documents=True)
 
 
 @functools.cache

@@ -215,15 +215,16 @@ class _Player:
         anomalies = {Anomaly(name) for step in steps for name in step.anomalies} - {Anomaly.CONTEXT_FULL}
         of_other_model = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
         cached = [step.cached_tokens for step in steps if step.cached_tokens is not None]
+        counted = [step for step in steps if not step.is_withheld]
         return Sample(
             self._problem.id,
             self._index,
             patch,
             SampleForm.PATCH,
             finish if steps else FinishReason.CONTEXT,
-            n_tokens=total(step.n_tokens for step in steps),
-            prompt_tokens=total(step.prompt_tokens for step in steps),
-            think_tokens=total(step.think_tokens for step in steps),
+            n_tokens=total(step.n_tokens for step in counted),
+            prompt_tokens=total(step.prompt_tokens for step in counted),
+            think_tokens=total(step.think_tokens for step in counted),
             cached_tokens=sum(cached) if cached else None,  # servers leave the count out if it is 0
             seed=self._seed(),
             model=next(of_other_model, None) or next((step.model for step in steps if step.model), None),

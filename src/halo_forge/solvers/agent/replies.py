@@ -15,6 +15,12 @@ from halo_forge.types import FinishReason
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _OPENS_BLOCK = re.compile(r"```(?:bash|sh|shell)\b")
+_BLOCK_START = re.compile(r" {0,3}`{3,}(?:bash|sh|shell)\s*$")
+_HERE_DOCUMENT = re.compile(r"(?<!<)<<-?[ \t]*['\"\\]?(?P<end>\w+)")
+# Marks of a call that the server has left in the text. They are only noticed, never parsed.
+_UNPARSED_CALL = re.compile(
+    rf'<tool_call>|<function=|\[TOOL_CALLS\]|<[|\uff5c]tool[_\u2581]call|"name":\s*"{TOOL_NAME}"'
+)
 _CUT = "Your reply reached the token limit before its command was complete."
 
 
@@ -34,6 +40,8 @@ def step_of(reply: Reply, config: AgentConfig, number: int, task: str) -> Step:
         calls, error = (), _CUT
     elif not calls and error is None and config.submit_lines:
         error = "No tool call was found in the reply, and every reply needs one."
+    elif not calls and error is None and config.format is AgentFormat.TOOLS and _has_unparsed_call(text):
+        error = "The reply has a tool call in its text, where it could not be parsed."
     step = Step(
         text,
         reasoning=_encodable(reply.reasoning) or thoughts or None,
@@ -74,12 +82,32 @@ def tool_calls_of(reply: Reply, number: int) -> _Parsed:
     return _Parsed(tuple(calls))
 
 
+def _has_unparsed_call(text: str) -> bool:
+    return TOOL_NAME in text and _UNPARSED_CALL.search(text) is not None
+
+
 def _in_text(text: str, config: AgentConfig) -> _Parsed:
-    found = re.finditer(config.command_pattern, text, re.DOTALL)
-    calls = tuple(Call("", (match[match.re.groups] or "").strip()) for match in found)
+    searched = _without_fences_in_here_documents(text) if config.knows_here_documents else text
+    spans = (match.span(match.re.groups) for match in re.finditer(config.command_pattern, searched, re.DOTALL))
+    calls = tuple(Call("", text[start:end].strip()) for start, end in spans)
     if len(calls) == 1 or not (calls or config.submit_lines or _OPENS_BLOCK.search(text)):
         return _Parsed(calls)
     return _Parsed(calls, f"Expected exactly 1 action, found {len(calls)}.")
+
+
+def _without_fences_in_here_documents(text: str) -> str:
+    """A text of the same length, in which a command that writes Markdown does not end its own code block."""
+    lines = text.split("\n")
+    last_numbers = {line.strip(): number for number, line in enumerate(lines)}
+    first = next((number for number, line in enumerate(lines) if _BLOCK_START.match(line)), len(lines))
+    end = None
+    for number, line in enumerate(lines[first:], first):
+        if end is not None:
+            lines[number] = line.replace("`", "'")
+            end = None if line.strip() == end else end
+        elif (found := _HERE_DOCUMENT.search(line)) and last_numbers.get(found["end"], 0) > number:
+            end = found["end"]
+    return "\n".join(lines)
 
 
 def _split_thinking(text: str) -> tuple[str, str]:
