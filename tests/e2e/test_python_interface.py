@@ -138,7 +138,7 @@ def test_ctrl_c_keeps_the_work_and_leaves_the_process_as_it_was(capsys: pytest.C
     with pytest.raises(KeyboardInterrupt):
         hf.run(model, PROBLEMS, samples=1)
     assert process_state() == before
-    assert re.search(r"stopped: (1 samples judged and 0|0 samples judged and 1) waiting", capsys.readouterr().err)
+    assert re.search(r"stopped: (1 sample judged and 0|0 samples judged and 1) waiting", capsys.readouterr().err)
 
 
 def test_a_run_whose_process_is_killed_says_so() -> None:

@@ -216,7 +216,7 @@ def _phase(
 ) -> HardwareFigures | None:
     parts = [Part(session, spans[session.number]) for session in sessions if session.number in spans]
     if gap is not None or not parts:
-        nothing = "no time of it is known" if spans else "this run did nothing of it"
+        nothing = "its duration is not known" if spans else "this run had no such phase"
         reasons[f"phases.{name}"] = nothing if gap is None else gap
         return None
     own = Reasons()

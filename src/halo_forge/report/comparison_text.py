@@ -238,7 +238,7 @@ def tone_of(pair: Pair) -> str:
 def pass_at_k_cell(row: Row, k: int) -> Cell:
     """pass@k with its interval, or why it is unknown."""
     if row.pass_at_k[k].value is None and row.samples:
-        return Cell(UNKNOWN, f"needs {k} samples a problem")
+        return Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem")
     return rate_cell(row.pass_at_k[k])
 
 

@@ -181,7 +181,7 @@ def _pace(progress: Progress) -> list[str]:
     rate, remaining = progress.tokens_per_second, progress.seconds_left
     parts = [] if rate is None else [f"{rate:.0f} tokens/s"]
     if progress.steps:
-        parts.append(f"{progress.steps} steps")
+        parts.append(pluralise(progress.steps, "step"))
     if remaining is not None:
         parts.append(f"about {format_seconds(remaining)} left")
     if progress.is_busy:

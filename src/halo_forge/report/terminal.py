@@ -70,6 +70,8 @@ def next_steps(
         program: how to call ``halo-forge`` in the command.
         has_page: whether the user already requested an HTML page, which shows the samples.
     """
+    if result.missing:  # its warning says how to resume, which comes before any other step
+        return
     judged, tokens, sampling = result.samples.total, result.tokens, result.run.get("sampling")
     if sampling is not None:  # otherwise the samples came from a file
         limit, budget = sampling["max_tokens"], sampling.get("think_budget")
@@ -118,6 +120,8 @@ def _rates(result: Result, has_own_ks: bool) -> Table:
     table.columns[1].justify = table.columns[2].justify = "right"
     rates = result.rates
     meaning = "the source parses" if list(result.run["problems"]["languages"]) == ["python"] else "samples that compile"
+    if result.swe_bench is not None:
+        meaning = "the patch applies, and the source parses"
     if result.agent is None:  # an agent's compile rate mostly counts empty patches
         compiled = rates["compile_rate"]
         table.add_row("compile rate", format_percent(compiled), format_interval(compiled), meaning)
@@ -137,7 +141,7 @@ def _rates(result: Result, has_own_ks: bool) -> Table:
         solved, meaning = in_any_try, f"problems that passed within {result.most_tries} tries; {solved} at the first"
     table.add_row("solved", f"{solved} of {result.total}", "", meaning)
     if (official := result.swe_bench) is not None and official.official_rate is not None:
-        of_all = f"{official.resolved} resolved of all {pluralise(official.asked, 'instance')}, judged or not"
+        of_all = f"{official.resolved} resolved of {pluralise(official.asked, 'instance')}, judged or not"
         table.add_row("official rate", f"{official.official_rate:.1%}", "", of_all)
     return table
 
@@ -177,7 +181,7 @@ def warning(sentence: str) -> Text:
 
 def _rate(name: str, k: int, estimate: Estimate, description: str) -> tuple[Text, Text, str, str]:
     if estimate.value is None:
-        description = f"needs {k} samples a problem"
+        description = f"needs {pluralise(k, 'sample')} a problem"
     return Text(name, "bold"), Text(format_percent(estimate), "bold"), format_interval(estimate), description
 
 

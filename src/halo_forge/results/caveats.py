@@ -80,7 +80,7 @@ def _of_all_kinds(run: _JudgedRun) -> Iterator[Caveat]:
 def _incomplete(run: _JudgedRun) -> Iterator[Caveat]:
     if missing := run.result.missing:
         subject = pluralise(missing, "sample is", "samples are")
-        what = f"NOT COMPLETE: {subject} missing; these numbers are of the others"
+        what = f"NOT COMPLETE: {subject} missing; these numbers cover only the other samples"
         yield Caveat("incomplete", what, "run the same command again", samples=missing)
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import threading
 
-from halo_forge.errors import Cancelled
+from halo_forge.errors import Cancelled, pluralise
 from halo_forge.events import Listener, Note
 from halo_forge.result import Result
 from halo_forge.results.summary import summarize
@@ -52,8 +52,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
                 with measuring, source.work(store, judging, counts) as work:
                     failure = judge_all(judging, store, counts, work, listener, cancel)
             except Cancelled:
-                judged, waiting = len(store.judged_keys), len(store.waiting_keys)
-                listener(Note(f"stopped: {judged} samples judged and {waiting} waiting are kept; {HOW_TO_RESUME}"))
+                listener(Note(f"stopped: {_what_is_kept(store)}; {HOW_TO_RESUME}"))
                 raise
             if isinstance(source, FromModel) and spec.most_tries > 1 and failure is None:
                 failure = _try_again(source, store, judging, listener)
@@ -79,6 +78,11 @@ def _try_again(source: FromModel, store: RunStore, judging: Judging, listener: L
     except Cancelled:
         listener(Note(f"stopped: all first tries and the later ones so far are kept; {HOW_TO_RESUME}"))
         raise
+
+
+def _what_is_kept(store: RunStore) -> str:
+    kept = f"{pluralise(len(store.judged_keys), 'sample')} judged and {len(store.waiting_keys)} waiting are kept"
+    return f"{kept}, and so are the steps of unfinished episodes" if store.files.steps.exists() else kept
 
 
 def _is_whole_run(store: RunStore, scope: Scope, listener: Listener) -> bool:

@@ -59,7 +59,7 @@ def different_run(files: RunFiles, found: list[str]) -> StoreError:
     """The error that lists how the run on disk differs from the requested one."""
     return StoreError(
         f"{files.run} belongs to a run with other settings ({summarized(found)}); "
-        "start over with --fresh, which keeps that one aside, or choose another --output"
+        "start over with --fresh, which keeps a backup of the stored run, or choose another --output"
     )
 
 

@@ -218,7 +218,7 @@ def test_another_identity_is_refused_with_every_difference(output: Path) -> None
         f"{output.parent / 'x.run.json'} belongs to a run with other settings "
         "(sampling.temperature: 0.7 there, 0.2 now; sampling.seed: 0 there, absent now; "
         "limits: [1, 2] there, [1, 3] now; sampling.top_p: absent there, 1 now); "
-        "start over with --fresh, which keeps that one aside, or choose another --output"
+        "start over with --fresh, which keeps a backup of the stored run, or choose another --output"
     )
     assert files_in(output.parent) == before
 

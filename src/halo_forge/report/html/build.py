@@ -140,12 +140,12 @@ def _subline(rows: Sequence[Row]) -> Iterator[str]:
 
 def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
     for k, estimate in row.pass_at_k.items():
-        unknown = Cell(UNKNOWN, f"needs {k} samples a problem")
+        unknown = Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem")
         yield f"pass@{k}", unknown if estimate.value is None else rate_cell(estimate)
     yield from ((name, rate_cell(estimate)) for name, estimate in row.metrics.items())
     result = first_try(row.result)
     if (official := result.swe_bench) is not None and official.official_rate is not None:
-        of_all = f"{official.resolved} resolved of all {official.asked}, judged or not"
+        of_all = f"{official.resolved} resolved of {official.asked}, judged or not"
         yield "official rate", Cell(f"{official.official_rate:.1%}", of_all)
     if result.agent is None:  # an agent's compile rate mostly counts empty patches
         yield "compile rate", rate_cell(row.compile_rate)
