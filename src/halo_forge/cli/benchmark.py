@@ -16,6 +16,7 @@ from halo_forge.experiments.suite_file import read_suite
 from halo_forge.report.progress import Display
 from halo_forge.report.terminal import next_steps, render
 from halo_forge.result import Result
+from halo_forge.results.swe_bench import PREDICTIONS, REPORT, official_folder
 from halo_forge.runs.dry_run import dry_run
 from halo_forge.runs.execute import execute
 from halo_forge.runs.spec import RunSpec
@@ -82,5 +83,7 @@ def _show(result: Result, *, as_json: bool, has_page: bool, has_own_ks: bool = F
     console.print(f"samples  {RunFiles.of(Path(result.path)).samples}", soft_wrap=True)
     if result.later_tries and (tries := RunFiles.of(Path(result.path)).tries).exists():
         console.print(f"tries    {tries}/", soft_wrap=True)
+    if result.swe_bench is not None:
+        console.print(f"official {official_folder(Path(result.path)) / PREDICTIONS} and {REPORT}", soft_wrap=True)
     for description, command in next_steps(result, result.path, program(), again, has_page=has_page):
         console.print(f"next     {description}\n         {command}", soft_wrap=True)

@@ -16,11 +16,17 @@ from halo_forge.store import JudgedSample
 from halo_forge.types import JSONObject, Outcome
 
 PREDICTIONS, REPORT = "predictions.jsonl", "report.json"
+_FOLDER_SUFFIX = ".swe-bench"
 _KIND = "official_report"  # the key of `Result.run` that marks a result as a published report
 _LISTS_ALL, _LISTS_RESOLVED = "all instances", "resolved instances"
 _FAILED = ("submitted_ids", "completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
 _FAILED_ON_LEADERBOARD = ("generated", "no_generation", "no_logs")
 _GENERIC_NAMES = ("logs", "report", "results")  # a published run is named after the folder above these
+
+
+def official_folder(result: Path) -> Path:
+    """Where the run with this result file keeps its `official_files`."""
+    return result.with_suffix(_FOLDER_SUFFIX)
 
 
 def official_files(asked: Sequence[str], judged: Iterable[JudgedSample], model: str) -> dict[str, bytes]:
@@ -95,7 +101,7 @@ def read_logs(folder: str) -> Result | None:
     """The result of a folder with the grader's ``INSTANCE/report.json`` files; ``None`` if it has none."""
     verdicts = {}
     for file in sorted(Path(folder).glob(f"*__*/{REPORT}")):
-        if file.parent.suffix == ".swe-bench":  # the report of a whole run of halo-forge
+        if file.parent.suffix == _FOLDER_SUFFIX:  # the report of a whole run of halo-forge
             continue
         source = Source(str(file), ResultFileError)
         with open_file(str(file), source) as stream:

@@ -18,7 +18,7 @@ from halo_forge.events import Finished, Listener, Note, waiting
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.result import Result
-from halo_forge.results.swe_bench import PREDICTIONS, REPORT, official_files
+from halo_forge.results.swe_bench import official_files, official_folder
 from halo_forge.runs.outputs import Outputs, write_file
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import atomic_write
@@ -59,9 +59,9 @@ def deliver(
     if not result.unscored and not result.missing:
         store.finish()
     result = result.model_copy(update={"run": written["run"], "path": str(path), "name": path.stem})
-    listener(Finished(result))
     if result.swe_bench is not None:
-        _write_official_files(result, problems, store, listener)
+        _write_official_files(result, problems, store)
+    listener(Finished(result))
     if failure is not None:
         listener(Note(f"generating stopped early: {failure}; {go_on}"))
     if result.all_unscored:
@@ -75,12 +75,11 @@ def deliver(
     return result
 
 
-def _write_official_files(result: Result, problems: ProblemSet, store: RunStore, listener: Listener) -> None:
-    folder = store.files.result.with_suffix(".swe-bench")
+def _write_official_files(result: Result, problems: ProblemSet, store: RunStore) -> None:
+    folder = official_folder(store.files.result)
     asked = [problem.id for problem in problems.problems if problem.instance is not None]
     for name, content in official_files(asked, store.read_judged(), result.model or "unknown").items():
         write_file(folder / name, content)
-    listener(Note(f"official {folder / PREDICTIONS} and {REPORT}"))
 
 
 def publish(
