@@ -228,6 +228,13 @@ def test_a_full_disk_ends_the_command_and_can_be_cleaned_up(workspace: Open, fil
     assert output(ws, "head -c 2000000 /dev/zero >new; cat kept") == "1"
 
 
+def test_a_file_of_the_whole_limit_is_noticed_while_others_free_space(
+    workspace: Open, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("halo_forge.sandbox.workspace.disk.DiskGauge._free_space", lambda _: (0, 0))
+    assert workspace({"kept": "1"}, disk_mb=4).run("yes >/tmp/big").killed_by is KilledBy.FILES
+
+
 @isolated
 def test_a_locked_directory_does_not_hide_its_files_from_the_limit(workspace: Open) -> None:
     filler = "mkdir -m 300 d; for i in $(seq 50); do head -c 300000 /dev/zero >d/$i; done; sleep 100"

@@ -53,7 +53,7 @@ class DiskGauge(Gauge):
         return 0 if self._used > 2 * self._max_mb * MEBIBYTE else self._max_mb
 
     def add(self, size: int) -> None:
-        """Count a file that halo-forge itself has written."""
+        """Count a file that the free space may not show, such as one that halo-forge itself has written."""
         self._growth += size + _MIN_FILE_BYTES
 
     def start(self) -> None:

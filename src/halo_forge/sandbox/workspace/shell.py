@@ -37,6 +37,7 @@ _SYSTEM = ("bin", "dev", "etc", "lib", "lib32", "lib64", "libx32", "proc", "sbin
 _MAX_ARGUMENT_BYTES = 100_000  # the kernel refuses an argument of 128 KiB
 _RUN_PAYLOAD = 'eval "set --; $(/bin/cat <&"$1")"'
 _CANNOT_EXECUTE = 126  # as in a shell
+_FILE_TOO_LARGE = 153  # a shell's exit status after SIGXFSZ
 
 
 class Workspace:
@@ -206,6 +207,8 @@ class Workspace:
                 result = self._session.run(job, self._gauge)
             finally:
                 self._files.unlock()
+            if result.exit_code == _FILE_TOO_LARGE:  # others may have freed as much space meanwhile
+                self._gauge.add(limits.file_mb * 1024**2)
             if self._gauge.exceeds_disk_limit(()) and result.killed_by is None:
                 result = replace(result, killed_by=KilledBy.FILES)
         return replace(result, stdout=self._paths.from_real(result.stdout), stderr=self._paths.from_real(result.stderr))
