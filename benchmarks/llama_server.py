@@ -21,14 +21,12 @@ from pathlib import Path
 import psutil
 from machine import measured_on
 
-from halo_forge.episode import AgentFormat
-from halo_forge.models.base import AgentSettings, SamplingSettings
+from halo_forge.models.base import SamplingSettings
 from halo_forge.models.llamacpp import LlamaCppEngine, program
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.messages import Message, Prompt, Reply, Request
 
 CONTEXT = 256
-AGENT = AgentSettings(AgentFormat.TEXT, None, "benchmark")
 TOPICS = "rivers bread trains bees clocks glass paper salt ships wool roads tea maps iron rain chess".split()  # noqa: SIM905
 
 
@@ -37,10 +35,10 @@ def used_cpu_s() -> float:
     return sum(sum(one.cpu_times()[:2]) for one in (psutil.Process(), *psutil.Process().children(recursive=True)))
 
 
-def through_engine(model: Path, slots: int, tokens: int, agent: AgentSettings | None) -> tuple[list[Reply], float]:
+def through_engine(model: Path, slots: int, tokens: int, *, is_agent: bool) -> tuple[list[Reply], float]:
     """The replies to one prompt for each slot, and their CPU time."""
     options = LlamaOptions(context=CONTEXT, threads=1, slots=slots)
-    settings = SamplingSettings(max_tokens=tokens, agent=agent)
+    settings = SamplingSettings(max_tokens=tokens, reuses_prompts=is_agent)
     asked = [Message("user", f"Write a very long essay on the history of {topic}.") for topic in TOPICS[:slots]]
     requests = [Request(Prompt(str(number), (message,), seed=number)) for number, message in enumerate(asked)]
     with closing(LlamaCppEngine(model, settings, 0, build=program.build(), options=options)) as engine:
@@ -69,8 +67,8 @@ def main() -> None:
     parser.add_argument("--tokens", type=int, default=48)
     given = parser.parse_args()
     print(f"{measured_on()}\n\n| settings | engine | llama-batched-bench | ratio |\n|---|---|---|---|")
-    for name, agent, flags in (("single answers", None, ("-ub", "31", "-fa", "off")), ("agent", AGENT, ("-fa", "on"))):
-        replies, engine_s = through_engine(given.model, given.slots, given.tokens, agent)
+    for name, agent, flags in (("single answers", False, ("-ub", "31", "-fa", "off")), ("agent", True, ("-fa", "on"))):
+        replies, engine_s = through_engine(given.model, given.slots, given.tokens, is_agent=agent)
         generated = sum(reply.n_tokens or 0 for reply in replies)
         prompt = round(sum(reply.prompt_tokens or 0 for reply in replies) / given.slots)
         each = round(generated / given.slots)

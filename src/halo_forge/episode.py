@@ -5,7 +5,8 @@ Nothing is run here: `halo_forge.solvers.agent` plays episodes, and a `halo_forg
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import json
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
@@ -38,14 +39,16 @@ class Ending(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A command that the model asked for.
+    """A call of a tool, which is the shell unless `tool` names another one.
 
     Attributes:
         id: the id of the tool call; empty in the format ``text``.
+        command: the shell's command; empty for a tool that runs none.
         output: the whole message with which the model was told the result; ``None`` if the command was not run,
             or if it submitted the patch.
         exit_code: ``None`` if the command was not run, or if a limit ended it.
         echo: see `Step.echo`.
+        tool, arguments: set only if they are not those of the tool ``bash`` with `command`.
     """
 
     id: str
@@ -53,6 +56,25 @@ class Call:
     output: str | None = None
     exit_code: int | None = None
     echo: dict[str, Any] | None = None
+    tool: str | None = None
+    arguments: dict[str, Any] | None = None
+
+    @property
+    def tool_name(self) -> str:
+        """The name of the tool that was called."""
+        return TOOL_NAME if self.tool is None else self.tool
+
+    @property
+    def tool_arguments(self) -> dict[str, Any]:
+        """The arguments with which the tool was called."""
+        return {TOOL_ARGUMENT: self.command} if self.arguments is None else self.arguments
+
+    @property
+    def shown(self) -> str:
+        """The call for a reader: its command, or else its tool and arguments."""
+        if self.command or self.tool is None:
+            return self.command
+        return f"{self.tool} {json.dumps(self.tool_arguments, ensure_ascii=False)}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +90,7 @@ class Step:
         cached_tokens: the prompt tokens that came from the engine's cache.
         model, anomalies: as in `halo_forge.types.Sample`.
         echo: fields of the reply that its server wants back in later requests. Finished episodes do not keep them.
+        duration_s: the elapsed time of the request and of the commands; ``None`` in the runs of earlier releases.
     """
 
     text: str
@@ -83,6 +106,7 @@ class Step:
     model: str | None = None
     anomalies: tuple[str, ...] = ()
     echo: dict[str, Any] | None = None
+    duration_s: float | None = field(default=None, compare=False, repr=False)  # equal steps take different times
 
     @property
     def is_withheld(self) -> bool:

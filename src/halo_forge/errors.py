@@ -65,6 +65,10 @@ class ModelError(UserError):
     """The model cannot be found, or no installed engine can run it."""
 
 
+class NoToolCalls(ModelError):
+    """The model's server or chat template does not take tools. The solver that offered them adds the advice."""
+
+
 class EngineUnfit(ModelError):
     """The engine cannot run this model correctly. ``--engine auto`` then tries the next engine."""
 

@@ -15,9 +15,9 @@ from functools import partial
 from halo_forge.episode import AgentFormat, Episode
 from halo_forge.exporting.samples import Answer
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.messages import BASH, conversation
 from halo_forge.problems.projects.prompt import code_block
 from halo_forge.raft.examples import split_thinking
+from halo_forge.solvers.conversation import BASH, conversation
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.types import JSONObject, Problem, SampleForm
 

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from types import ModuleType
+from typing import Any
 
 _PREFIX = "halo_forge."
 
@@ -54,7 +55,12 @@ MODULES = {
 
 NAMES = {
     "_util.lru.Recent": "_util.lru.LruCache",
+    "models.base.AgentSettings": "solvers.base.AgentSettings",
+    "models.base.AgentSupport": "models.base.Capabilities",
+    "models.base.agent_support": "models.base.capabilities",
     "models.llamacpp.LlamaCppSampler": "former.samplers.LlamaCppSampler",
+    "models.messages.BASH": "solvers.conversation.BASH",
+    "models.messages.conversation": "solvers.conversation.conversation",
     "models.prompting.answer_start": "solvers.prompts.answer_start",
     "models.prompting.chat_messages": "solvers.prompts.chat_messages",
     "models.prompting.completion_text": "solvers.prompts.completion_text",
@@ -67,6 +73,14 @@ NAMES = {
     "verifiers.python.PythonVerifier": "verifiers.python.verifier.PythonVerifier",
 }
 """A released name -> its current name. Its former module needs ``__getattr__ = former.moved_names(__name__)``."""
+
+ATTRIBUTES = {"capabilities": "agent_support"}
+"""An optional attribute of a plug-in's object -> its released name."""
+
+
+def renamed_attribute(owner: object, name: str) -> Any:
+    """An attribute in `ATTRIBUTES`, under its released name or its current one; ``None`` if `owner` has neither."""
+    return getattr(owner, ATTRIBUTES[name], None) or getattr(owner, name, None)
 
 
 def moved_names(module: str) -> Callable[[str], object]:

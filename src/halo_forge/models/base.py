@@ -20,10 +20,10 @@ from dataclasses import asdict, dataclass, field, replace
 from itertools import islice
 from typing import Any, Literal, Protocol, TypeVar, get_args, runtime_checkable
 
-from halo_forge.episode import AgentFormat
+from halo_forge import former
 from halo_forge.models.messages import NOTHING_YET, SEED_SPACE, Prompt, Reply, Request
 from halo_forge.protocols.base import HarnessProtocol
-from halo_forge.types import JSONObject, Prices, Problem, PromptStyle, Sample, SampleForm
+from halo_forge.types import JSONObject, Problem, PromptStyle, Sample, SampleForm
 
 GGUF_ENGINES = ("llamacpp", "llama-server")  # two builds of llama.cpp: our own, and the user's
 ReasoningEffort = Literal["none", "minimal", "low", "medium", "high", "xhigh", "max"]
@@ -35,6 +35,7 @@ OFF: dict[str, float] = {
     "repetition_penalty": 1.0,
 }
 """The truncations and penalties that are off by default, each with the value at which it changes nothing."""
+_NOT_IN_IDENTITY = ("protocol", "tries", "needs_chat", "reuses_prompts", "offers_tools")
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,23 +60,6 @@ class FewShot:
         parts = [part for shot in self.pool for part in (shot.hash, shot.solution_form, str(shot.solution))]
         digest = hashlib.sha256("\0".join(parts).encode("utf-8", "surrogatepass")).hexdigest()[:16]
         return {"name": self.name, "count": self.count, "hash": digest}
-
-
-@dataclass(frozen=True, slots=True)
-class AgentSettings:
-    """How an agent works, as a part of the run's identity.
-
-    Attributes:
-        max_steps: the most replies of the model in one episode; ``None`` for no limit.
-        prompts: identifies the prompts and the rules of the loop: ``halo-forge 1``, or a configuration's hash.
-        max_cost: the US dollars, at `prices`, after which an episode ends.
-    """
-
-    format: AgentFormat
-    max_steps: int | None
-    prompts: str
-    max_cost: float | None = None
-    prices: Prices | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +93,10 @@ class SamplingSettings:
     # names of the settings that are not sent to the server, so that it applies its own, unknown defaults
     left_to_server: tuple[str, ...] | None = None
     tries: int | None = None  # the number of tries if above 1, which needs a chat model; it affects no text
-    agent: AgentSettings | None = None  # set if the model works as an agent; engines then reuse cached prompts
+    needs_chat: str | None = None  # the option of a solver that needs a chat model, for the error if there is none
+    # whether prompts are long and continue earlier ones. Engines then use their cache, even if that changes a text
+    reuses_prompts: bool = False
+    offers_tools: bool = False  # whether prompts will have tools, so that an engine can check its chat template early
 
     def __post_init__(self) -> None:
         for name, neutral in OFF.items():  # so that two ways to say "off" are the same run
@@ -140,15 +127,20 @@ class SamplingSettings:
         own = {name: value for name, value in asdict(asked.sampling).items() if value is not None}
         return replace(self, **own) if own else self
 
-    def identity(self) -> JSONObject:
+    def identity(self, **of_solver: JSONObject) -> JSONObject:
         """The settings as part of a run's identity. Settings added in later versions are left out if unused.
 
         The protocol is left out too: it has its own entry in the run's identity, because it also affects verdicts.
+
+        Args:
+            of_solver: the solver's own settings, which are stored among these.
         """
         shots = None if self.few_shot is None else self.few_shot.identity()
-        named = {**asdict(replace(self, few_shot=None, protocol=None, tries=None)), "few_shot": shots}
+        named = {**asdict(replace(self, few_shot=None, protocol=None)), "few_shot": shots}
+        for name in _NOT_IN_IDENTITY:
+            del named[name]
         used = {key: value for key, value in named.items() if value is not None or key == "system_prompt"}
-        return used | dict.fromkeys(self.left_to_server or ())
+        return used | of_solver | dict.fromkeys(self.left_to_server or ())
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,11 +169,11 @@ class ModelInfo:
 
 
 @dataclass(frozen=True, slots=True)
-class AgentSupport:
-    """What an engine tells an agent, in its optional attribute ``agent_support``.
+class Capabilities:
+    """What an engine can do in long conversations, as it states in its optional attribute ``capabilities``.
 
     Attributes:
-        lanes: how many episodes should run side by side.
+        lanes: how many conversations should run side by side.
         context: the most tokens of a conversation; ``None`` if a server does not say.
         tool_advice: what to do if tool calls do not work; ``None`` if the engine never returns any.
         polls: whether the engine takes `halo_forge.models.messages.NOTHING_YET` among its requests.
@@ -247,9 +239,10 @@ def omitted_settings(sampler: Engine | Sampler) -> tuple[str, ...]:
     return getattr(sampler, "omitted_settings", ())
 
 
-def agent_support(engine: Engine) -> AgentSupport:
-    """What an engine can do for an agent."""
-    return getattr(engine, "agent_support", AgentSupport())
+def capabilities(engine: Engine | Sampler) -> Capabilities:
+    """What an engine can do in long conversations."""
+    stated: Capabilities | None = former.renamed_attribute(engine, "capabilities")
+    return Capabilities() if stated is None else stated
 
 
 def sample_seed(run_seed: int, problem: Problem, index: int) -> int:
@@ -311,3 +304,6 @@ def gc_paused() -> Iterator[None]:
 def is_url(model: str) -> bool:
     """Whether ``--model`` is the address of a server."""
     return model.lower().startswith(("http://", "https://"))
+
+
+__getattr__ = former.moved_names(__name__)

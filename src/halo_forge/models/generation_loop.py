@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from halo_forge.errors import EngineError
-from halo_forge.models.base import AgentSupport, ModelInfo, SamplingSettings, split_requests
+from halo_forge.models.base import Capabilities, ModelInfo, SamplingSettings, split_requests
 from halo_forge.models.messages import Prompt, Reply, Request, ready_request
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.token_choice import penalized, sample_tokens
@@ -71,7 +71,7 @@ class Decoder(Protocol):
 class DecoderEngine:
     """An `Engine` that runs the sampling loop on a `Decoder`. The decoder is loaded for the first sample."""
 
-    agent_support = AgentSupport(lanes=8, polls=True)
+    capabilities = Capabilities(lanes=8, polls=True)
 
     def __init__(
         self, info: ModelInfo, tokenizer: PromptTokenizer, settings: SamplingSettings, load: Callable[[], Decoder]

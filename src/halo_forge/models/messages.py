@@ -11,11 +11,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-from halo_forge.episode import TOOL_ARGUMENT, TOOL_DESCRIPTION, TOOL_NAME, TOOL_PARAMETERS, AgentFormat, Episode
+from halo_forge import former
 from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, SamplingOverrides
 
 SEED_SPACE = 2**31  # within the range of seeds that every engine accepts
-_NO_TEXT = "(no answer)"  # servers reject an empty message
 Role = Literal["system", "user", "assistant", "tool"]
 
 
@@ -31,10 +30,6 @@ class Tool:
         """The tool in the form of OpenAI's chat API, which chat templates take too."""
         function = {"name": self.name, "description": self.description, "parameters": dict(self.parameters)}
         return {"type": "function", "function": function}
-
-
-BASH = Tool(TOOL_NAME, TOOL_DESCRIPTION, TOOL_PARAMETERS)
-"""An agent's only tool."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,23 +83,6 @@ class Message:
         if self.tool_call_id is not None:
             message["tool_call_id"] = self.tool_call_id
         return message
-
-
-def conversation(episode: Episode) -> tuple[Message, ...]:
-    """The messages of an episode, as its model gets them. A broken call is never among them as a call."""
-    messages = [Message("system", episode.system), Message("user", episode.task)]
-    for step in episode.steps:
-        answered = [call for call in step.calls if call.output is not None]
-        if step.format_error is not None:
-            said = [] if step.is_dropped else [Message("assistant", step.text if step.text.strip() else _NO_TEXT)]
-            messages += [*said, Message("user", step.format_error)]
-        elif episode.format is AgentFormat.TEXT:
-            messages += [Message("assistant", step.text), *(Message("user", str(call.output)) for call in answered)]
-        else:
-            calls = tuple(ToolCall(one.id, TOOL_NAME, {TOOL_ARGUMENT: one.command}, one.echo) for one in step.calls)
-            messages.append(Message("assistant", step.text, calls, echo=step.echo))
-            messages += [Message("tool", str(call.output), tool_call_id=call.id) for call in answered]
-    return tuple(messages)
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,7 +153,7 @@ class Request:
 NOTHING_YET = Request(Prompt("", ()), count=0)
 """Stands in an iterable of requests while none is ready. The engine continues its work, and asks again later.
 
-An engine that has no work left may end its pass instead. Only engines with `AgentSupport.polls` get it.
+An engine that has no work left may end its pass instead. Only engines with `Capabilities.polls` get it.
 """
 
 
@@ -219,3 +197,6 @@ class Reply:
     def key(self) -> tuple[str, int]:
         """Identifies the reply among those that were requested."""
         return (self.prompt_id, self.index)
+
+
+__getattr__ = former.moved_names(__name__)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from halo_forge.models import built_in, hub
-from halo_forge.models.base import Engine, Sampler, agent_support, runs_on_this_cpu
+from halo_forge.models.base import Engine, Sampler, capabilities, runs_on_this_cpu
 from halo_forge.models.directories import resolve
 from halo_forge.models.registry import SERVER, ModelSource
 from halo_forge.plan import Download, EnginePlan
@@ -47,6 +47,6 @@ def engine_plan(engine: Engine | Sampler) -> EnginePlan:
     if name == SERVER:
         device = "the server's"
     context = getattr(engine, "context_length", None)
-    if context is None and not isinstance(engine, Sampler):
-        context = agent_support(engine).context
+    if context is None:
+        context = capabilities(engine).context
     return EnginePlan(name, device, context)

@@ -15,7 +15,7 @@ from halo_forge.models.base import REASONING_EFFORTS, SamplingSettings
 from halo_forge.types import JSONObject, PromptStyle
 
 _TEMPLATE_TOKENS = 512  # allowance for what a chat template adds to a prompt
-AGENT_CONTEXT = 32_768  # tokens that an agent gets at least, if the model has them
+_CONVERSATION_CONTEXT = 32_768  # tokens that a growing conversation gets at least, if the model has them
 
 
 def style_of(settings: SamplingSettings, model_style: PromptStyle) -> PromptStyle:
@@ -31,11 +31,10 @@ def style_of(settings: SamplingSettings, model_style: PromptStyle) -> PromptStyl
         "--thinking": settings.thinking,
         "--reasoning-effort": settings.reasoning_effort,
         "--tries": settings.tries,
-        "--agent": settings.agent,
     }
-    for option, value in of_chat.items():
-        if style is PromptStyle.COMPLETION and value is not None:
-            raise ModelError(f"{option} needs chat prompts, and this model gets completion prompts; leave it out")
+    option = next((option for option, value in of_chat.items() if value is not None), settings.needs_chat)
+    if style is PromptStyle.COMPLETION and option is not None:
+        raise ModelError(f"{option} needs chat prompts, and this model gets completion prompts; leave it out")
     return style
 
 
@@ -81,7 +80,7 @@ def max_sequence_length(prompt: int, settings: SamplingSettings, longest_answer:
         longest_answer: tokens of the longest answer, if problems override `settings`; ``None`` uses `settings`.
     """
     needed = prompt + _TEMPLATE_TOKENS + (settings.max_total_tokens if longest_answer is None else longest_answer)
-    return needed if settings.agent is None else max(needed, AGENT_CONTEXT)
+    return max(needed, _CONVERSATION_CONTEXT) if settings.reuses_prompts else needed
 
 
 def truncate_at_stop(text: str, stops: Iterable[str]) -> str | None:

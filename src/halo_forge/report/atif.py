@@ -10,10 +10,10 @@ from pathlib import Path
 
 from halo_forge import __version__
 from halo_forge._util.privacy import without_home
-from halo_forge.episode import TOOL_ARGUMENT, TOOL_NAME, AgentFormat, Step
+from halo_forge.episode import AgentFormat, Step
 from halo_forge.errors import ResultFileError, quote_path
-from halo_forge.models.messages import BASH
 from halo_forge.result import Result
+from halo_forge.solvers.conversation import BASH
 from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
 from halo_forge.types import JSONObject, Prices
 
@@ -79,7 +79,7 @@ def _agent_step(step: Step, number: int, prices: Prices | None) -> JSONObject:
     calls, results = [], []
     for call in step.calls:
         call_id = call.id or f"call_{number}"
-        calls.append({"tool_call_id": call_id, "function_name": TOOL_NAME, "arguments": {TOOL_ARGUMENT: call.command}})
+        calls.append({"tool_call_id": call_id, "function_name": call.tool_name, "arguments": call.tool_arguments})
         if call.output is not None:
             results.append({"source_call_id": call_id, "content": call.output, "extra": {"exit_code": call.exit_code}})
     if step.format_error is not None:

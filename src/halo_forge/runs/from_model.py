@@ -18,15 +18,14 @@ from pathlib import Path
 from halo_forge.errors import ModelError, UserError
 from halo_forge.events import Listener, Note, Planned
 from halo_forge.models import gguf
-from halo_forge.models.base import GenerationRequest, ModelInfo, Sampler, omitted_settings, runs_on_this_cpu
+from halo_forge.models.base import Engine, GenerationRequest, ModelInfo, Sampler, omitted_settings, runs_on_this_cpu
 from halo_forge.models.defaults import described, with_model_sampling
 from halo_forge.models.function import ITS_OWN_SETTINGS, FunctionEngine, ModelFunction
 from halo_forge.models.preview import engine_plan, missing_download
-from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, check_request, find_model
+from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, check_request, find_model, open_engine
 from halo_forge.plan import Download, DryRun, EnginePlan, RunPlan
 from halo_forge.problems import ProblemSet
 from halo_forge.runs import identity
-from halo_forge.runs.agent import agent_config, agent_sampling, check_agent, open_agent
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.earlier import with_earlier_model_hash
 from halo_forge.runs.early_warning import warning_of_cut_thinking
@@ -36,16 +35,18 @@ from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.pipeline import generate_missing, generate_requested, with_unjudgeable
 from halo_forge.runs.planning import Workload
 from halo_forge.runs.resume import check_resumable, open_run
+from halo_forge.runs.solvers import choose_solver
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import LaterTries
+from halo_forge.solvers.base import Session
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
-from halo_forge.solvers.single import SingleTurn, open_sampler
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import differences, different_run, read_identity
 from halo_forge.store.resume import OnVerdict, StoredProgress, peek
 from halo_forge.types import JSONObject, Sample, SampleKeys, SamplingOverrides
 from halo_forge.verifiers import feedback
+from halo_forge.verifiers.workspaces import AgentWorkspaces
 
 _BYTES_PER_TOKEN = 2  # as many as engines assume at most when they size their context
 
@@ -57,11 +58,11 @@ class FromModel:
         scope: the stored samples that the result covers.
         wanted: the number of requested samples.
         total: the number of samples to generate. It excludes those of problems that cannot be judged.
-        output: the result file. Like the sampler, it is known once the model is open.
+        output: the result file. Like the engine, it is known once the model is open.
     """
 
     output: Path
-    _sampler: Sampler
+    _engine: Engine | Sampler
     _size: int | None = None
     _gguf_file: Path | None = None
     _is_open = False
@@ -72,11 +73,10 @@ class FromModel:
         self._spec, self._chosen, self._listener, self._cancel = spec, chosen, listener, cancel
         self._model = spec.model if callable(spec.model) else find_model(str(spec.model), spec.engine)
         self._check_own_settings()
-        self._sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.problems, listener))
+        sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.problems, listener))
         problems = chosen.problems.problems
-        self._agent = agent_config(spec, problems) if spec.is_agent else None
-        if self._agent is not None:
-            self._sampling = agent_sampling(spec, self._agent, self._sampling, listener)
+        self._solver = choose_solver(spec, problems, listener)
+        self._sampling = self._solver.sampling(sampling)
         self._asked = Scope({problem.id for problem in problems if problem.fault is None}, spec.samples_each)
         self.scope = Scope({problem.id for problem in problems}, spec.samples_each)
         self.wanted = spec.samples_each * len(problems)
@@ -102,7 +102,7 @@ class FromModel:
             the sampling settings, as far as they are known without the model.
         """
         spec, model, files = self._spec, self._model, RunFiles.of(output)
-        sampling: JSONObject = json.loads(json.dumps(self._sampling.identity()))
+        sampling: JSONObject = json.loads(json.dumps(self._sampling_identity()))
         if not isinstance(model, ModelSource):
             return sampling
         check_request(EngineRequest(model, self._sampling, 0, None, spec.concurrency, spec.engine_option))
@@ -120,8 +120,8 @@ class FromModel:
     def open(self, *, dry_run: bool = False) -> Iterator[None]:
         """Load the model, and free it when the context ends."""
         model = self._model
-        sampler = self._open_engine(model, dry_run) if isinstance(model, ModelSource) else self._open_function(model)
-        with contextlib.closing(sampler) as self._sampler:
+        engine = self._open_engine(model, dry_run) if isinstance(model, ModelSource) else self._open_function(model)
+        with contextlib.closing(engine) as self._engine:
             self._is_open = True
             self.output = result_file(self._spec.output, self._chosen.run_name(self._name))
             yield
@@ -144,12 +144,12 @@ class FromModel:
             return
         wanted = self._stored_settings({**self.settings(), **judging_settings}, judging)
         check_resumable(self.output, wanted, self._spec, judging.problems)
-        if self._agent is not None:
-            check_agent(self._agent, self._sampler, judging)
+        self._solver.check(self._engine, partial(_workspaces, judging))
 
     def workload(self, problems: ProblemSet) -> Workload:
         """The samples that are asked of `problems`, which are this run's as they are judged."""
-        return Workload(self._spec, self._sampling, [one for one in problems.problems if one.fault is None])
+        asked = [one for one in problems.problems if one.fault is None]
+        return Workload(self._spec, self._sampling, asked, self._solver.agent)
 
     def plan(self, problems: ProblemSet, store: RunStore | None = None) -> RunPlan:
         """The plan of the remaining work. Without the open `store`, the stored run is only read."""
@@ -163,7 +163,7 @@ class FromModel:
             if self._spec.rejudge:
                 stored = StoredProgress(waiting=SampleKeys(stored.judged | stored.waiting))
         if self._is_open:
-            engine = _engine_plan(self._sampler)
+            engine = engine_plan(self._engine)
         else:
             engine = EnginePlan(self._model.engine if isinstance(self._model, ModelSource) else "function")
         return self.workload(problems).plan(f"{self._name} on {problems.name}", self.output, engine, stored)
@@ -175,20 +175,20 @@ class FromModel:
         `settings` keeps a server's own name for the model, because nothing else identifies it.
         """
         if self._is_open:
-            return self._spec.model_name or self._sampler.info.name
+            return self._spec.model_name or self._engine.info.name
         return self._spec.model_name or (self._model.name if isinstance(self._model, ModelSource) else "function")
 
     @property
     def _info(self) -> ModelInfo:
         """The engine's description of the model. No seed fixes an episode, whose commands may print anything."""
-        return self._sampler.info if self._agent is None else replace(self._sampler.info, deterministic=False)
+        return self._engine.info if self._solver.agent is None else replace(self._engine.info, deterministic=False)
 
-    def _open_function(self, function: ModelFunction) -> Sampler:
+    def _open_function(self, function: ModelFunction) -> Engine:
         unknown = tuple(name for name in ITS_OWN_SETTINGS if name not in self._spec.chosen_sampling())  # if greedy
         self._sampling = replace(self._sampling, left_to_server=unknown)
-        return SingleTurn(FunctionEngine(function, self._sampling, self._spec.model_name or "function"))
+        return FunctionEngine(function, self._sampling, self._spec.model_name or "function")
 
-    def _open_engine(self, source: ModelSource, dry_run: bool) -> Sampler:
+    def _open_engine(self, source: ModelSource, dry_run: bool) -> Engine | Sampler:
         spec, problems = self._spec, self._chosen.problems.problems
         if spec.model_name is not None:
             source = replace(source, name=spec.model_name)
@@ -209,22 +209,26 @@ class FromModel:
             spec.chosen_sampling(),
             dry_run,
         )
-        sampler = open_sampler(request)
-        info = sampler.info
+        engine = open_engine(request)
+        info = engine.info
         # An engine may have unpacked a GGUF file, but the size that counts is that of the user's file.
         is_gguf = source.path is not None and source.path.suffix == ".gguf" and source.path.is_file()
         self._gguf_file = source.path if is_gguf else None
         self._size = info.size_bytes if self._gguf_file is None else gguf.file_size(self._gguf_file)
         why = f"{source.engine} could not" if info.engine == source.otherwise else source.why or "asked for"
-        self._listener(Note(f"engine {info.engine} ({info.engine_version}): {why}{_placement(sampler)}"))
-        return sampler
+        self._listener(Note(f"engine {info.engine} ({info.engine_version}): {why}{_placement(engine)}"))
+        return engine
 
     def settings(self) -> JSONObject:
         """The part of the run's identity that determines the generated texts."""
         info = {key: value for key, value in asdict(self._info).items() if key not in ("source", "size_bytes")}
         spec = self._spec
         tries = {} if spec.most_tries == 1 else {"tries": spec.most_tries, "feedback": spec.feedback_kind.value}
-        return {"model": info, "sampling": self._sampling.identity(), "samples": spec.samples_each, **tries}
+        return {"model": info, "sampling": self._sampling_identity(), "samples": spec.samples_each, **tries}
+
+    def _sampling_identity(self) -> JSONObject:
+        agent = self._solver.agent
+        return self._sampling.identity() if agent is None else self._sampling.identity(agent=agent.identity())
 
     def open_store(self, settings: JSONObject, judging: Judging, on_verdict: OnVerdict) -> RunStore:
         """Create the stored run, or resume it."""
@@ -249,21 +253,30 @@ class FromModel:
         self._announce(store, judging.problems)
         with contextlib.ExitStack() as stack:
             # also if the run ends early
-            stack.callback(lambda: identity.add_omitted_settings(store, omitted_settings(self._sampler)))
+            stack.callback(lambda: identity.add_omitted_settings(store, omitted_settings(self._engine)))
             generate = None
             if counts.to_generate:
                 if counts.already_generated:
                     self._listener(Note(f"resuming: {counts.already_generated} of {self.total} samples are there"))
-                solver = self._sampler
-                if self._agent is not None:
-                    opening = open_agent(self._spec, self._agent, solver, judging, store, counts, self._cancel)
-                    solver = stack.enter_context(opening)
+                sampler = stack.enter_context(self._open_solver(store, judging, counts))
                 problems = [problem for problem in judging.problems.problems if problem.id in self._asked.problems]
-                generate = partial(generate_missing, solver, problems, self._spec.samples_each, store, self._cancel)
+                generate = partial(generate_missing, sampler, problems, self._spec.samples_each, store, self._cancel)
                 generate = partial(warning_of_cut_thinking, generate, self._sampling, self._listener)
                 generate = partial(self._generating, store, judging, generate)
             backlog = (one for one in store.waiting() if self._asked.has(one.sample.key))
             yield Work(backlog, generate, None if self._spec.most_tries == 1 else lambda sample: ())
+
+    def _open_solver(self, store: RunStore, judging: Judging, counts: Counts) -> AbstractContextManager[Sampler]:
+        session = Session(
+            store,
+            samples=counts.to_generate,
+            workers=self._spec.worker_count,
+            concurrency=self._spec.concurrency,
+            workspaces=partial(_workspaces, judging),
+            on_step=counts.stepped,
+            cancel=self._cancel,
+        )
+        return self._solver.open(self._engine, session)
 
     def _announce(self, store: RunStore, problems: ProblemSet) -> None:
         """Tell the user the plan and its warnings, if anything is left to generate."""
@@ -275,15 +288,17 @@ class FromModel:
 
     def try_again(self, store: RunStore, judging: Judging) -> str | None:
         """Run the later tries of the samples that failed. Returns the error message if generation failed."""
-
-        def generate(requests: Iterable[GenerationRequest]) -> Iterator[Sample]:
-            return self._generating(store, judging, partial(generate_requested, self._sampler, requests, self._cancel))
-
-        later = LaterTries(self._spec.feedback_kind, generate, judging, store, self._listener, self._cancel)
         try:
-            return later.run(self._asked.of(store.read_judged()), self._spec.most_tries)
+            with self._open_solver(store, judging, Counts(self.total, to_generate=self.total)) as sampler:
+
+                def generate(requests: Iterable[GenerationRequest]) -> Iterator[Sample]:
+                    answers = partial(generate_requested, sampler, requests, self._cancel)
+                    return self._generating(store, judging, answers)
+
+                later = LaterTries(self._spec.feedback_kind, generate, judging, store, self._listener, self._cancel)
+                return later.run(self._asked.of(store.read_judged()), self._spec.most_tries)
         finally:
-            identity.add_omitted_settings(store, omitted_settings(self._sampler))
+            identity.add_omitted_settings(store, omitted_settings(self._engine))
 
     def _generating(
         self, store: RunStore, judging: Judging, generate: Callable[[], Iterator[Sample]]
@@ -293,8 +308,8 @@ class FromModel:
         If the model runs on this machine's CPUs, judging gets a lower priority while it generates. An agent's commands
         do not, because the model waits for them.
         """
-        identity.add_engine_version(store, self._sampler.info.engine_version, self._listener)
-        has_priority = runs_on_this_cpu(self._sampler) and self._agent is None
+        identity.add_engine_version(store, self._engine.info.engine_version, self._listener)
+        has_priority = runs_on_this_cpu(self._engine) and self._solver.agent is None
         return judging.sandbox.with_low_priority_programs(generate) if has_priority else generate()
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
@@ -317,12 +332,12 @@ class FromModel:
             yield {"task_id": sample.problem_id, sample.form.value: sample.text, **to_human_eval(one.verdict)}
 
 
-def _engine_plan(sampler: Sampler) -> EnginePlan:
-    return engine_plan(sampler.engine if isinstance(sampler, SingleTurn) else sampler)
+def _workspaces(judging: Judging) -> AgentWorkspaces:
+    return AgentWorkspaces(judging.context, judging.local_verifier)
 
 
-def _placement(sampler: Sampler) -> str:
+def _placement(opened: Engine | Sampler) -> str:
     """The engine's device and context, as far as they are known, for the end of a line."""
-    engine = _engine_plan(sampler)
+    engine = engine_plan(opened)
     device = "" if engine.device is None else f"; device: {engine.device}"
     return device if engine.context is None else f"{device}; context: {engine.context:,} tokens"

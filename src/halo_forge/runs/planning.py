@@ -12,10 +12,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from halo_forge.models.base import AgentSettings, SamplingSettings
+from halo_forge.models.base import SamplingSettings
 from halo_forge.plan import EnginePlan, Precision, RunPlan, total
 from halo_forge.precision import ALPHA, precision
 from halo_forge.runs.spec import RunSpec
+from halo_forge.solvers.base import AgentSettings
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.store import RunFiles, Scope
 from halo_forge.store.lines import decode_judged, decode_lines
@@ -46,10 +47,11 @@ class Workload:
     spec: RunSpec
     sampling: SamplingSettings
     problems: Sequence[Problem]
+    agent: AgentSettings | None = None
 
     def plan(self, title: str, output: Path, engine: EnginePlan, stored: StoredProgress) -> RunPlan:
         """The plan of what is left to do beside the `stored` samples."""
-        spec, agent, each = self.spec, self.sampling.agent, self.spec.samples_each
+        spec, agent, each = self.spec, self.agent, self.spec.samples_each
         scope = Scope({problem.id for problem in self.problems}, each)
         generated = Counter(key[0] for keys in (stored.judged, stored.waiting) for key in keys if scope.has(key))
         prompts = [self._prompt_tokens(problem) for problem in self.problems]
@@ -86,7 +88,7 @@ class Workload:
         return precision(benchmark, len(self.problems), samples, alpha)
 
     def _prompt_tokens(self, problem: Problem) -> int:
-        if self.sampling.agent is not None and problem.instance is None:  # it gets the task without the files
+        if self.agent is not None and problem.instance is None:  # it gets the task without the files
             return _TEMPLATE_TOKENS + estimated_tokens((problem.project and problem.project.task) or "")
         messages = chat_messages(problem, self.sampling)
         return _TEMPLATE_TOKENS + sum(estimated_tokens(message["content"]) for message in messages)
@@ -127,14 +129,14 @@ class Workload:
         return _Most(steps * context, steps * min(reply, context), episodes * _stored_bytes(context))
 
     def _cost(self, prompt_tokens: int | None, completion_tokens: int | None, samples: int) -> float | None:
-        prices, agent = self.spec.prices, self.sampling.agent
+        prices, agent = self.spec.prices, self.agent
         bounds = [None if prices is None else prices.cost(prompt_tokens, completion_tokens)]
         if agent is not None and agent.max_cost is not None:
             bounds.append(samples * agent.max_cost)
         return min((bound for bound in bounds if bound is not None), default=None)
 
     def _long_references(self) -> Iterator[str]:
-        if self.sampling.agent is not None or callable(self.spec.model):
+        if self.agent is not None or callable(self.spec.model):
             return
         solved = [(one, estimated_tokens(one.solution)) for one in self.problems if one.solution is not None]
         if too_long := [(one, tokens) for one, tokens in solved if tokens > self.sampling.of(one).max_tokens]:
@@ -159,7 +161,7 @@ class Workload:
                 f"prompts longer than the context of {context:,} tokens: about {too_long} of {len(prompts)} "
                 f"('{longest.id}' has about {tokens:,}); they get no answer, so {advice}"
             )
-        elif self.sampling.agent is None and (tight := sum(need > context for need in needs)):
+        elif self.agent is None and (tight := sum(need > context for need in needs)):
             yield (
                 f"prompts that leave less than the token limit in the context of {context:,} tokens: about {tight} of "
                 f"{len(prompts)}; their answers may be cut off, so {advice}"

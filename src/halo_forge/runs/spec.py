@@ -55,7 +55,7 @@ _AS_STYLE = AfterValidator(lambda name: PromptStyle(name))  # from Python 3.12, 
 StyleName = Annotated[PromptStyle | Literal["auto", "chat", "completion"], _AS_STYLE]
 AGENT_SETTINGS = ("agent_format", "agent_config", "max_steps")
 _NOT_FOR_AGENTS = ("tries", "protocol", "few_shot", "stop")
-_NOT_PLAIN = ("protocol", "few_shot", "tries", "agent")  # `SamplingSettings` has these in another form than the spec
+_NOT_PLAIN = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
 
 
 class JudgingSettings(Settings):

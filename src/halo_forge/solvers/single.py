@@ -7,20 +7,38 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterable, Iterator
+from contextlib import AbstractContextManager, nullcontext
 
 from halo_forge.models.base import (
     Engine,
     GenerationRequest,
     ModelInfo,
     Sampler,
+    SamplingSettings,
     omitted_settings,
     runs_on_this_cpu,
     sample_form,
 )
 from halo_forge.models.messages import Reply, Request
 from halo_forge.models.registry import EngineRequest, open_engine
+from halo_forge.solvers.base import Session
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.types import Problem, Sample
+
+
+class SingleTurnSolver:
+    """The `halo_forge.solvers.base.Solver` that takes each reply as a sample."""
+
+    agent = None
+
+    def sampling(self, settings: SamplingSettings) -> SamplingSettings:
+        return settings
+
+    def check(self, model: Engine | Sampler, workspaces: object) -> None:
+        """Do nothing: every model can give single answers."""
+
+    def open(self, model: Engine | Sampler, session: Session) -> AbstractContextManager[Sampler]:
+        return nullcontext(_as_sampler(model))
 
 
 class SingleTurn:
@@ -54,9 +72,13 @@ class SingleTurn:
 
 
 def open_sampler(request: EngineRequest) -> Sampler:
-    """Open the requested engine as a `Sampler`. An engine that is not one already is wrapped in `SingleTurn`."""
-    opened = open_engine(request)
-    return opened if isinstance(opened, Sampler) else SingleTurn(opened)
+    """Open the requested engine as a `Sampler`."""
+    return _as_sampler(open_engine(request))
+
+
+def _as_sampler(model: Engine | Sampler) -> Sampler:
+    """A script or a plug-in may answer problems itself."""
+    return model if isinstance(model, Sampler) else SingleTurn(model)
 
 
 def _as_sample(reply: Reply, problem: Problem) -> Sample:

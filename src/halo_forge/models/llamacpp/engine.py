@@ -9,7 +9,8 @@ cached prompts); and only one prompt at a time, because prompts that share a ste
 their lengths. With weights in float32 or float16, and on a GPU, the order of llama.cpp's sums depends on how many
 samples share a step, so `ModelInfo.deterministic` is false. A GPU gets flash attention and all prompts at once.
 
-An agent gives all three up for speed, so its texts depend on more than the seed. Each episode keeps one slot.
+`SamplingSettings.reuses_prompts` gives all three up for speed, so that texts depend on more than the seed. Each
+conversation then keeps one slot.
 
 The temperature is applied before the truncations, as in transformers and vLLM. By default llama.cpp would truncate
 first, and would apply top-k 40 and min-p 0.05.
@@ -35,16 +36,15 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge import thinking
-from halo_forge.episode import AgentFormat
-from halo_forge.errors import Cancelled, EngineError, ModelError
+from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls
 from halo_forge.models import prompting
-from halo_forge.models.base import OFF, AgentSupport, ModelInfo, SamplingSettings, split_requests
+from halo_forge.models.base import OFF, Capabilities, ModelInfo, SamplingSettings, split_requests
 from halo_forge.models.gguf import file_size, read_header, sha256_of
 from halo_forge.models.llamacpp import library
 from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, used_gpus
 from halo_forge.models.llamacpp.options import CACHE_BYTES, LlamaOptions
 from halo_forge.models.llamacpp.stream import Stream
-from halo_forge.models.messages import BASH, Prompt, Reply, Request
+from halo_forge.models.messages import Prompt, Reply, Request, Tool
 from halo_forge.models.request_pool import ThreadRequestPool
 from halo_forge.types import JSONObject, PromptStyle
 
@@ -55,6 +55,7 @@ _CACHE_SHARE = 0.25  # of the machine's memory, for the keys and values of all s
 _GPU_CACHE_SHARE = 0.5  # of the GPUs' memory that the weights leave free
 _DEFAULT_CONTEXT = 4096  # if the file does not give one
 _TOOL_ADVICE = "give it a chat template that handles tools with --engine-option chat_template=FILE"
+_TEST_TOOL = Tool("test", "Shows whether the template prints tools", {"type": "object", "properties": {}})
 
 
 class LlamaCppEngine:
@@ -85,7 +86,7 @@ class LlamaCppEngine:
         gpus = () if options.gpu_layers == 0 else used_gpus(build.gpus)
         self.on_processors = not gpus
         self.device = " and ".join(gpu.name for gpu in gpus) or "CPU"
-        if settings.agent is not None and self.on_processors:
+        if settings.reuses_prompts and self.on_processors:
             self._options = options.for_long_prompts()
         cache_scale = CACHE_BYTES[options.cache_type or "f16"] / CACHE_BYTES["f16"]
         slot_bytes = int(self._context * header.cache_bytes_per_token * cache_scale)
@@ -93,7 +94,7 @@ class LlamaCppEngine:
         chats = header.has_chat_template or options.chat_template is not None
         self._style = prompting.style_of(settings, PromptStyle.CHAT if chats else PromptStyle.COMPLETION)
         backend = f"[{gpus[0].backend}]" if gpus else ""
-        self.agent_support = AgentSupport(self._slots, self._context, _TOOL_ADVICE, polls=True)
+        self.capabilities = Capabilities(self._slots, self._context, _TOOL_ADVICE, polls=True)
         self.info = ModelInfo(
             name=path.stem if name is None else name,
             source=str(path),
@@ -141,13 +142,11 @@ class LlamaCppEngine:
         return model
 
     def _check_template_shows_tools(self, model: RunningModel) -> None:
-        if self.settings.agent is None or self.settings.agent.format is not AgentFormat.TOOLS:
+        if not self.settings.offers_tools:
             return
-        messages, tools = [{"role": "user", "content": "?"}], {"tools": [BASH.as_dict()]}
-        if BASH.description not in model.render(messages, self.settings.template_arguments, "a tool", tools):
-            raise ModelError(
-                f"the chat template of {self.info.name} ignores tools; {_TOOL_ADVICE}, or add --agent-format text"
-            )
+        messages, tools = [{"role": "user", "content": "?"}], {"tools": [_TEST_TOOL.as_dict()]}
+        if _TEST_TOOL.description not in model.render(messages, self.settings.template_arguments, "a tool", tools):
+            raise NoToolCalls(f"the chat template of {self.info.name} ignores tools")
 
     def _split(self, request: Request) -> Iterator[Request]:
         """Split a request into smaller ones for llama.cpp.
@@ -181,7 +180,7 @@ class LlamaCppEngine:
         body = self._body(request) | prompt_fields
         stream = Stream(request, self._style, deliver, opened, self._own_stops(prompt))
         caught: list[Exception] = []
-        in_prefill = self.on_processors and self.settings.agent is None
+        in_prefill = self.on_processors and not self.settings.reuses_prompts
         if not in_prefill:
             prefill_done()
 
@@ -227,7 +226,7 @@ class LlamaCppEngine:
             "timings_per_token": has_own_stops or bool(prompt.tools),
             "preserved_tokens": [token for tokens in self._mark_tokens.values() for token in tokens],
             "cache_prompt": prompt.lane is not None,
-            # By itself, llama.cpp would give a new episode the slot of one that is waiting for a command.
+            # By itself, llama.cpp would give a new conversation the slot of one that is between two turns.
             **({} if prompt.lane is None else {"id_slot": prompt.lane % self._slots}),
             "stream": True,
             "stream_options": {"include_usage": True},

@@ -108,7 +108,7 @@ class LlamaOptions:
         return "".join(parts)
 
     def for_long_prompts(self) -> LlamaOptions:
-        """The options for an agent on a CPU, whose defaults give up what makes a seed fix a text.
+        """The options for long conversations on a CPU, whose defaults give up what makes a seed fix a text.
 
         Small batches can make a prompt ten times as slow, and attention without flash needs gigabytes for a long one.
         """

@@ -16,7 +16,7 @@ from functools import partial
 from pathlib import PurePath
 
 from halo_forge import thinking
-from halo_forge.errors import ModelError
+from halo_forge.errors import ModelError, NoToolCalls
 from halo_forge.models import prompting
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt, Reply, Request
@@ -35,7 +35,7 @@ _log = logging.getLogger(__name__)
 
 _SAMPLES_PER_REQUEST = 4  # if the server reports the token ids of each
 _PROMPT_SPECIFIC_STATUSES = (400, 413, 422, 451)  # HTTP statuses of rejections that a single prompt may cause
-_OPENING_MESSAGES = 2  # of an episode, before its first step
+_OPENING_MESSAGES = 2  # of a conversation, before the model's first reply
 _ANSWERS_TO_WIDEN = 50  # answers in a row after which one more concurrent request is allowed
 
 
@@ -145,8 +145,8 @@ class Asker:
             return [Choice("", FinishReason.CONTEXT, 0, again.prompt_tokens)] * request.count
         # The prompt fits, so the answer may fill the rest of the context.
         if context is None or probe.prompt_tokens is None:
-            if len(request.prompt.messages) > _OPENING_MESSAGES and self._settings.agent is not None:
-                return [Choice("", FinishReason.CONTEXT, 0, probe.prompt_tokens)]  # the episode has filled the context
+            if len(request.prompt.messages) > _OPENING_MESSAGES and self._settings.reuses_prompts:
+                return [Choice("", FinishReason.CONTEXT, 0, probe.prompt_tokens)]  # the conversation has filled it
             raise too_long
         return await self._send(request, form, max(1, min(max_tokens, context - probe.prompt_tokens)))
 
@@ -187,8 +187,7 @@ class Asker:
         for option, fields in form.chosen(self._settings).items():
             options += [option] if any(map(rejected.names, fields)) else []
         if prompt.tools and not self.has_answered and "tool" in rejected.message.lower():
-            advice = f"{form.model.kind.tool_advice}, or add --agent-format text"
-            raise ModelError(f"the server at {base} refuses tools: {rejected.message}; {advice}") from rejected
+            raise NoToolCalls(f"the server at {base} refuses tools: {rejected.message}") from rejected
         if form.api is Api.OLLAMA_GENERATE and rejected.status in servers.NOT_FOUND:
             raise ModelError(
                 f"Ollama puts every prompt to /v1/completions into the chat template, and {self._client.root}"

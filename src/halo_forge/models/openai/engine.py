@@ -27,7 +27,7 @@ from typing import TypeVar
 import httpx
 
 from halo_forge.errors import EngineError
-from halo_forge.models.base import AgentSupport, ModelInfo, SamplingSettings, split_requests
+from halo_forge.models.base import Capabilities, ModelInfo, SamplingSettings, split_requests
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.openai import servers
 from halo_forge.models.openai.address import Address
@@ -115,10 +115,10 @@ class OpenAIEngine:
         return self._asker.format.omitted
 
     @property
-    def agent_support(self) -> AgentSupport:
+    def capabilities(self) -> Capabilities:
         asker, advice = self._asker, self._asker.format.model.kind.tool_advice
         later = asker.needs_context
-        return AgentSupport(self._concurrency, asker.checks.context, advice, polls=True, tells_context_later=later)
+        return Capabilities(self._concurrency, asker.checks.context, advice, polls=True, tells_context_later=later)
 
     def _group_size(self, prompt: Prompt) -> int:
         settings = self.settings.of(prompt)

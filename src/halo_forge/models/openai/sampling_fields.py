@@ -42,7 +42,7 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
         for name, value in kind.extra_fields.items()
         if name not in unsent and name not in settings.in_use(OFF)
     }
-    if settings.agent is not None and "cache_prompt" in fields:
+    if settings.reuses_prompts and "cache_prompt" in fields:
         fields["cache_prompt"] = True
     if kind.think_budget is not None and settings.think_budget is not None:
         fields[kind.think_budget] = settings.think_budget

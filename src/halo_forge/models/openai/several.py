@@ -16,7 +16,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from halo_forge.errors import EngineError, ModelError, first_line
-from halo_forge.models.base import AgentSupport, Engine, agent_support, omitted_settings, split_requests
+from halo_forge.models.base import Capabilities, Engine, capabilities, omitted_settings, split_requests
 from halo_forge.models.messages import NOTHING_YET, Reply, Request
 from halo_forge.models.openai.address import Address
 from halo_forge.types import SampleKey
@@ -57,8 +57,8 @@ class SeveralServers:
         return tuple(dict.fromkeys(name for engine in self._engines for name in omitted_settings(engine)))
 
     @property
-    def agent_support(self) -> AgentSupport:
-        each = [agent_support(engine) for engine in self._engines]
+    def capabilities(self) -> Capabilities:
+        each = [capabilities(engine) for engine in self._engines]
         context = min((one.context for one in each if one.context is not None), default=None)
         later = all(one.tells_context_later for one in each)
         return replace(each[0], lanes=sum(one.lanes for one in each), context=context, tells_context_later=later)
@@ -190,7 +190,7 @@ class _Dispatcher:
                 if (request := self._take(engine)) is not None and request is not NOTHING_YET:
                     self._unassigned.append(request)
                     return True
-                # All servers end the pass together, because an agent's next request may be for any of them.
+                # All servers end the pass together, because a conversation's next request may be for any of them.
                 self._is_drained = not (self._unassigned or self._all_pending)
                 if self._is_drained:
                     self._changed.notify_all()

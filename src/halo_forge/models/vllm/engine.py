@@ -31,7 +31,7 @@ import torch
 
 from halo_forge import thinking
 from halo_forge.errors import EngineError, EngineUnfit, ModelError
-from halo_forge.models.base import OFF, AgentSupport, SamplingSettings, split_requests
+from halo_forge.models.base import OFF, Capabilities, SamplingSettings, split_requests
 from halo_forge.models.directories import ADAPTER_FILE, Checkpoint, resolve
 from halo_forge.models.hub import fetch
 from halo_forge.models.messages import Prompt, Reply, Request
@@ -111,8 +111,8 @@ class VllmEngine:
         self.request_ids = itertools.count()  # unique for the life of the engine
 
     @property
-    def agent_support(self) -> AgentSupport:
-        return AgentSupport(int(self._arguments["max_num_seqs"]), int(self._arguments["max_model_len"]), polls=True)
+    def capabilities(self) -> Capabilities:
+        return Capabilities(int(self._arguments["max_num_seqs"]), int(self._arguments["max_model_len"]), polls=True)
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
         one_by_one = split_requests(requests, lambda: 1)

@@ -41,5 +41,5 @@ def _step_fields(step: Step, form: AgentFormat) -> JSONObject:
         before, found, after = text.rpartition(step.calls[0].command or text)
         if found and before.rstrip().rpartition("\n")[2].lstrip().startswith("```") and not after.strip("` \r\n"):
             text = before.rstrip().rpartition("\n")[0]
-    calls = [{"command": call.command, "output": call.output, "exitCode": call.exit_code} for call in step.calls]
+    calls = [{"command": call.shown, "output": call.output, "exitCode": call.exit_code} for call in step.calls]
     return {"text": text, "reasoning": step.reasoning, "calls": calls, "formatError": step.format_error}

@@ -5,10 +5,11 @@ from __future__ import annotations
 import functools
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from halo_forge.episode import AgentFormat
 from halo_forge.errors import UserError, first_line
+from halo_forge.types import CommandResult
 
 if TYPE_CHECKING:
     from jinja2 import Template
@@ -43,6 +44,32 @@ _FORMAT_ERROR = {
 _BLOCK = r"(?m)^ {0,3}(`{3,})(?:bash|sh|shell)[ \t]*\r?\n(.*?)\n {0,3}\1[ \t]*\r?$"
 
 
+class Submitting(Protocol):
+    """How the model ends its work, and what is judged then."""
+
+    @property
+    def needs_command(self) -> bool:
+        """Whether only a command can end the episode, so that a reply without one is a format error."""
+
+    def submission(self, result: CommandResult) -> str | None:
+        """What a command with this result has submitted; ``None`` if the episode continues."""
+
+    def patch(self, submission: str | None) -> str | None:
+        """The patch of an episode that has ended with or without a submission; ``None`` for the workspace's changes."""
+
+
+class _ByReply:
+    """A reply without a command ends the episode, and the files are judged."""
+
+    needs_command = False
+
+    def submission(self, result: CommandResult) -> None:
+        return None
+
+    def patch(self, submission: str | None) -> None:
+        return None
+
+
 @dataclass(frozen=True, slots=True)
 class AgentConfig:
     """Everything that decides how an episode goes, apart from the model. Templates are Jinja.
@@ -52,9 +79,6 @@ class AgentConfig:
         timeout_template: replaces `observation_template` for a command that ran out of time.
         command_pattern: finds the commands in a reply of the format ``text``, as its last group.
         knows_here_documents: whether `command_pattern` is blind to the code fences inside a here-document.
-        submit_lines: a command submits by printing one of these lines, and then the patch. If there are none, a reply
-            without a command ends the episode, and the patch is made from the workspace.
-        submits_on_failure: whether that command may have an exit status other than 0.
         max_format_errors: this many in a row end the episode; ``None`` for no limit.
         drops_bad_replies: whether a reply with a format error is left out of the conversation.
         command_cpu_s: the CPU time of one command.
@@ -72,8 +96,7 @@ class AgentConfig:
     command_pattern: str
     knows_here_documents: bool = False
     timeout_template: str | None = None
-    submit_lines: tuple[str, ...] = ()
-    submits_on_failure: bool = False
+    submitting: Submitting = field(default_factory=_ByReply)
     max_steps: int | None = DEFAULT_MAX_STEPS
     max_cost: float | None = None
     max_format_errors: int | None = 3
@@ -95,6 +118,18 @@ class AgentConfig:
             return _compiled(template).render({**self.variables, **variables})
         except Exception as error:  # an expression in a template may raise anything
             raise UserError(f"a template of --agent-config fails: {first_line(error)}; correct it") from error
+
+    def observation(self, command: str, result: CommandResult, **variables: object) -> str:
+        """The message that tells the model the result of a command."""
+        text = result.output.decode(errors="replace").replace("\r\n", "\n").replace("\r", "\n")
+        if result.timed_out and self.timeout_template is not None:
+            return self.render(self.timeout_template, **variables, action={"action": command}, output=text)
+        output = {
+            "output": text,
+            "returncode": -1 if result.exit_code is None else result.exit_code,
+            "exception_info": "" if result.limit is None else f"The command was stopped: it {result.limit}.",
+        }
+        return self.render(self.observation_template, **variables, output=output)
 
 
 def own_config(form: AgentFormat) -> AgentConfig:

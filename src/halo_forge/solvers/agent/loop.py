@@ -9,7 +9,8 @@ from __future__ import annotations
 import hashlib
 import logging
 import threading
-from collections.abc import Callable, Mapping
+import time
+from collections.abc import Mapping
 from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, replace
 from typing import Protocol
@@ -17,10 +18,13 @@ from typing import Protocol
 from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.errors import JudgeError
 from halo_forge.models.base import SamplingSettings, sample_seed
-from halo_forge.models.messages import BASH, SEED_SPACE, Prompt, Reply, Request, conversation
+from halo_forge.models.messages import SEED_SPACE, Prompt, Request
 from halo_forge.plan import total
 from halo_forge.solvers.agent.config import AgentConfig
+from halo_forge.solvers.agent.lanes import Ask
 from halo_forge.solvers.agent.replies import step_of
+from halo_forge.solvers.base import AgentSettings
+from halo_forge.solvers.conversation import BASH, conversation
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Anomaly, CommandResult, FinishReason, Problem, Sample, SampleForm
 
@@ -62,30 +66,30 @@ class Agent:
     """What all episodes of a run share.
 
     Attributes:
-        ask: returns the model's reply to a request for one sample.
         context: the tokens that a conversation may have, if that is known.
         busy: limits how many episodes set up a workspace or run a command at once, because each needs memory.
     """
 
     config: AgentConfig
+    limits: AgentSettings
     settings: SamplingSettings
     workspaces: Workspaces
     log: StepLog
-    ask: Callable[[Request], Reply]
     context: int | None
     busy: threading.Semaphore
 
-    def play(self, problem: Problem, index: int, lane: int) -> Sample:
+    def play(self, ask: Ask, problem: Problem, index: int, lane: int) -> Sample:
         """Play an episode, or the rest of it. If the server or the sandbox fails, the sample has only an error."""
-        config, player = self.config, _Player(self, problem, index, lane)
+        config = self.config
+        player = _Player(self, problem, index, lane)
         try:
             with ExitStack() as stack:
                 with self.busy:
                     opening = self.workspaces.open(problem, config.path, config.env, config.command_cpu_s)
                     shell = stack.enter_context(opening)
-                ending = player.play(shell)
-                patch = (player.submitted or "") if config.submit_lines else shell.patch()
-                return player.sample(ending, patch)
+                ending = player.play(ask, shell)
+                patch = config.submitting.patch(player.submitted)
+                return player.sample(ending, shell.patch() if patch is None else patch)
         except (_Interrupted, JudgeError) as error:
             return replace(player.sample(None, ""), finish_reason=FinishReason.ERROR, error=str(error))
 
@@ -94,21 +98,26 @@ class _Player:
     """The state of one episode."""
 
     def __init__(self, agent: Agent, problem: Problem, index: int, lane: int) -> None:
-        self._agent, self._config = agent, agent.config
-        self._problem, self._index, self._lane = problem, index, lane
+        self._agent = agent
+        self._config = agent.config
+        self._problem = problem
+        self._index = index
+        self._lane = lane
         self._task = agent.workspaces.task(problem)
         self._episode = Episode(agent.config.format, "", "", agent.log.earlier(problem, index))
         self.submitted: str | None = None
 
-    def play(self, shell: Shell) -> Ending:
+    def play(self, ask: Ask, shell: Shell) -> Ending:
         self._start(shell)
         while (ending := self._ending()) is None:
-            reply = self._agent.ask(self._request())
+            started = time.monotonic()
+            reply = ask(self._request())
             if reply.error is not None:
                 raise _Interrupted(reply.error)
             if reply.finish_reason is FinishReason.CONTEXT:
                 return Ending.CONTEXT_FULL
             step = step_of(reply, self._config, len(self._episode.steps), self._task)
+            step = _timed(replace(step, duration_s=0.0), started)
             if reply.finish_reason is FinishReason.FILTERED:
                 self._append(replace(step, calls=(), format_error=None))
                 return Ending.FILTERED
@@ -133,8 +142,9 @@ class _Player:
 
     def _ending(self) -> Ending | None:
         """Why the episode ends after its last step; ``None`` if it continues."""
-        steps, limits, most_errors = self._episode.steps, self._agent.settings.agent, self._config.max_format_errors
-        assert limits is not None
+        steps = self._episode.steps
+        limits = self._agent.limits
+        most_errors = self._config.max_format_errors
         if not steps:
             return None
         if self.submitted is not None or not (steps[-1].calls or steps[-1].format_error is not None):
@@ -174,10 +184,12 @@ class _Player:
         """Run the commands of the last step that have no output yet."""
         *earlier, step = self._episode.steps
         calls = list(step.calls)
-        for position, call in enumerate(step.calls):
+        for position, call in enumerate(tuple(calls)):
             if call.output is None and self.submitted is None:
+                started = time.monotonic()
                 calls[position] = self._with_result(call, self._run(shell, call))
-                self._episode = replace(self._episode, steps=(*earlier, replace(step, calls=tuple(calls))))
+                step = _timed(replace(step, calls=tuple(calls)), started)
+                self._episode = replace(self._episode, steps=(*earlier, step))
                 self._store_last_step()
 
     def _run(self, shell: Shell, call: Call) -> CommandResult:
@@ -185,20 +197,10 @@ class _Player:
             return shell.run(call.command)
 
     def _with_result(self, call: Call, result: CommandResult) -> Call:
-        config = self._config
-        first_line, _, rest = result.output.lstrip().partition(b"\n")
-        may_submit = result.exit_code == 0 or (config.submits_on_failure and result.exit_code is not None)
-        if may_submit and first_line.strip().decode(errors="replace") in config.submit_lines:
-            self.submitted = rest.decode(errors="surrogateescape")
+        self.submitted = self._config.submitting.submission(result)
+        if self.submitted is not None:
             return replace(call, exit_code=result.exit_code)  # without an output, so a resumed episode submits again
-        text = result.output.decode(errors="replace").replace("\r\n", "\n").replace("\r", "\n")
-        if result.timed_out and config.timeout_template is not None:
-            told = config.render(config.timeout_template, task=self._task, action={"action": call.command}, output=text)
-        else:
-            stopped = "" if result.limit is None else f"The command was stopped: it {result.limit}."
-            code = -1 if result.exit_code is None else result.exit_code
-            output = {"output": text, "returncode": code, "exception_info": stopped}
-            told = config.render(config.observation_template, task=self._task, output=output)
+        told = self._config.observation(call.command, result, task=self._task)
         return replace(call, output=told, exit_code=result.exit_code)
 
     def _append(self, step: Step) -> None:
@@ -231,6 +233,13 @@ class _Player:
             anomalies=tuple(sorted(anomalies)) or None,
             episode=replace(self._episode, steps=steps, ending=ending),
         )
+
+
+def _timed(step: Step, since: float) -> Step:
+    """The step with the time `since` then added to its duration, if that is known."""
+    if step.duration_s is None:
+        return step
+    return replace(step, duration_s=round(step.duration_s + time.monotonic() - since, 3))
 
 
 def _without_echo(step: Step) -> Step:

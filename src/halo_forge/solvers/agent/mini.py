@@ -9,6 +9,7 @@ import hashlib
 import json
 import platform
 import re
+from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Annotated, Any
 
@@ -19,6 +20,7 @@ from halo_forge._util.files import Source, open_file, read_text
 from halo_forge.episode import AgentFormat
 from halo_forge.errors import UserError, first_line
 from halo_forge.solvers.agent.config import AgentConfig
+from halo_forge.types import CommandResult
 
 _SUBMIT = "COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
 _SUBMIT_OF_VERSION_1 = "MINI_SWE_AGENT_FINAL_OUTPUT"
@@ -69,6 +71,29 @@ class _File(_Section):
     environment: _Environment = _Environment()
 
 
+@dataclass(frozen=True, slots=True)
+class _BySubmitLine:
+    """mini-swe-agent's `Submitting`: a command prints one of `lines`, and then the patch.
+
+    Attributes:
+        may_fail: whether that command may have an exit status other than 0.
+    """
+
+    lines: tuple[str, ...]
+    may_fail: bool
+    needs_command = True
+
+    def submission(self, result: CommandResult) -> str | None:
+        if result.exit_code is None or (result.exit_code != 0 and not self.may_fail):
+            return None
+        first_line, _, rest = result.output.lstrip().partition(b"\n")
+        is_submission = first_line.strip().decode(errors="replace") in self.lines
+        return rest.decode(errors="surrogateescape") if is_submission else None
+
+    def patch(self, submission: str | None) -> str | None:
+        return submission or ""
+
+
 def read_config(file: str) -> AgentConfig:
     """The configuration in a file.
 
@@ -114,8 +139,7 @@ def _config(file: _File) -> AgentConfig:
         format_error_template=format_error,
         command_pattern=pattern or rf"```{'bash' if is_version_1 else _FENCE}\s*\n(.*?)\n```",
         timeout_template=agent.timeout_template,
-        submit_lines=(_SUBMIT, _SUBMIT_OF_VERSION_1) if is_version_1 else (_SUBMIT,),
-        submits_on_failure=is_version_1,
+        submitting=_BySubmitLine((_SUBMIT, _SUBMIT_OF_VERSION_1) if is_version_1 else (_SUBMIT,), is_version_1),
         max_steps=agent.step_limit or None,
         max_cost=agent.cost_limit or None,
         max_format_errors=None if is_version_1 else agent.max_consecutive_format_errors or None,

@@ -38,7 +38,7 @@ def step_of(reply: Reply, config: AgentConfig, number: int, task: str) -> Step:
     calls, error = _in_text(text, config) if config.format is AgentFormat.TEXT else tool_calls_of(reply, number)
     if is_cut and not (calls and config.format is AgentFormat.TEXT):  # a parser may have completed a call that was cut
         calls, error = (), _CUT
-    elif not calls and error is None and config.submit_lines:
+    elif not calls and error is None and config.submitting.needs_command:
         error = "No tool call was found in the reply, and every reply needs one."
     elif not calls and error is None and config.format is AgentFormat.TOOLS and _has_unparsed_call(text):
         error = "The reply has a tool call in its text, where it could not be parsed."
@@ -90,7 +90,7 @@ def _in_text(text: str, config: AgentConfig) -> _Parsed:
     searched = _without_fences_in_here_documents(text) if config.knows_here_documents else text
     spans = (match.span(match.re.groups) for match in re.finditer(config.command_pattern, searched, re.DOTALL))
     calls = tuple(Call("", text[start:end].strip()) for start, end in spans)
-    if len(calls) == 1 or not (calls or config.submit_lines or _OPENS_BLOCK.search(text)):
+    if len(calls) == 1 or not (calls or config.submitting.needs_command or _OPENS_BLOCK.search(text)):
         return _Parsed(calls)
     return _Parsed(calls, f"Expected exactly 1 action, found {len(calls)}.")
 

@@ -1,0 +1,24 @@
+"""Chooses the solver of a run. To add one, write a `halo_forge.solvers.base.Solver`, and add a line to `SOLVERS`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+
+from halo_forge.events import Listener
+from halo_forge.runs.agent import agent_solver
+from halo_forge.runs.spec import RunSpec
+from halo_forge.solvers.base import Solver
+from halo_forge.solvers.single import SingleTurnSolver
+from halo_forge.types import Problem
+
+SOLVERS: Mapping[str, Callable[[RunSpec, Sequence[Problem], Listener], Solver | None]] = {
+    "agent": agent_solver,
+    "single turn": lambda spec, problems, listener: SingleTurnSolver(),
+}
+"""Each function returns its solver, or ``None`` if the run does not ask for it. The first solver is taken."""
+
+
+def choose_solver(spec: RunSpec, problems: Sequence[Problem], listener: Listener) -> Solver:
+    """The solver that the settings ask for. Raises `UserError` if it does not suit them or the problems."""
+    offered = (offer(spec, problems, listener) for offer in SOLVERS.values())
+    return next(solver for solver in offered if solver is not None)

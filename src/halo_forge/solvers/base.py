@@ -1,0 +1,80 @@
+"""The interface of a solver, which is a way to get samples from a model. `halo_forge.runs.solvers` lists them."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from dataclasses import asdict, dataclass
+from typing import TYPE_CHECKING, Protocol
+
+from halo_forge.episode import AgentFormat
+from halo_forge.models.base import Engine, Sampler, SamplingSettings
+from halo_forge.models.messages import Reply
+from halo_forge.store import RunStore
+from halo_forge.types import JSONObject, Prices
+
+if TYPE_CHECKING:
+    from halo_forge.solvers.agent.loop import Workspaces
+
+
+@dataclass(frozen=True, slots=True)
+class AgentSettings:
+    """How an agent works, as a part of the run's identity.
+
+    Attributes:
+        max_steps: the most replies of the model in one episode; ``None`` for no limit.
+        prompts: identifies the prompts and the rules of the loop: ``halo-forge 1``, or a configuration's hash.
+        max_cost: the US dollars, at `prices`, after which an episode ends.
+    """
+
+    format: AgentFormat
+    max_steps: int | None
+    prompts: str
+    max_cost: float | None = None
+    prices: Prices | None = None
+
+    def identity(self) -> JSONObject:
+        """The settings as a run stores them."""
+        return asdict(self)
+
+
+@dataclass(frozen=True, slots=True)
+class Session:
+    """What a run gives its solver while it generates.
+
+    Attributes:
+        samples: the most samples that will be requested.
+        workers: how many programs the run judges at once, which shows how much the machine can do.
+        concurrency: the user's ``--concurrency``.
+        workspaces: returns the source of workspaces, and raises `UserError` if this machine can't have any.
+        on_step: is told, from any thread, of each reply that is not a whole sample.
+    """
+
+    store: RunStore
+    samples: int
+    workers: int
+    concurrency: int | None
+    workspaces: Callable[[], Workspaces]
+    on_step: Callable[[Reply], None]
+    cancel: threading.Event
+
+
+class Solver(Protocol):
+    """Decides what a model is asked, and what becomes a sample. A run calls the methods in the order of this class.
+
+    The `model` is an `Engine`, or a `Sampler` if a script or a plug-in answers problems itself. The run closes it.
+    """
+
+    @property
+    def agent(self) -> AgentSettings | None:
+        """How the model works, if the samples are episodes."""
+
+    def sampling(self, settings: SamplingSettings) -> SamplingSettings:
+        """The run's settings, with what the engine has to know before it is opened."""
+
+    def check(self, model: Engine | Sampler, workspaces: Callable[[], Workspaces]) -> None:
+        """Make those checks of `open` that generate nothing, for a dry run."""
+
+    def open(self, model: Engine | Sampler, session: Session) -> AbstractContextManager[Sampler]:
+        """The source of samples. Raises `UserError` if the model or the machine does not suit this solver."""
