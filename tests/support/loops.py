@@ -1,0 +1,89 @@
+"""Plays episodes of the agent's loop without a sandbox, in a workspace that only records its commands."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from halo_forge.episode import AgentFormat
+from halo_forge.errors import JudgeError
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.messages import Prompt, Reply, Request, ToolCall
+from halo_forge.solvers.agent.config import AgentConfig, own_config
+from halo_forge.solvers.agent.loop import Agent
+from halo_forge.solvers.base import AgentSettings
+from halo_forge.store.steps import StepLog
+from halo_forge.types import CommandResult, FinishReason, Language, Problem, Sample
+
+TASK = Problem("task", "Do it.", Language.PYTHON)
+TOOLS = own_config(AgentFormat.TOOLS)
+TEXT = own_config(AgentFormat.TEXT)
+
+
+@dataclass
+class Notebook:
+    """A workspace whose commands print themselves, and whose changes are the list of those commands.
+
+    A command that starts with ``false`` fails, and the command ``crash`` breaks the sandbox.
+    """
+
+    path: str
+    commands: list[str] = field(default_factory=list)
+
+    def run(self, command: str) -> CommandResult:
+        if command == "crash":
+            raise JudgeError("the sandbox broke")
+        self.commands.append(command)
+        return CommandResult(command.removeprefix("false ").encode(), int(command.startswith("false")))
+
+    def patch(self) -> str:
+        return "; ".join(self.commands)
+
+
+class Notebooks:
+    """Gives each episode a `Notebook`."""
+
+    def task(self, problem: Problem) -> str:
+        return problem.prompt
+
+    @contextlib.contextmanager
+    def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> Iterator[Notebook]:
+        yield Notebook(path)
+
+
+@contextlib.contextmanager
+def agent_in(folder: Path, config: AgentConfig = TOOLS, context: int | None = None, **limits: Any) -> Iterator[Agent]:
+    """An agent that keeps its steps in `folder`, and resumes those that are there."""
+    settings = AgentSettings(config.format, **{"max_steps": 20, "prompts": config.name, **limits})
+    with contextlib.closing(StepLog(folder / "steps.jsonl", lambda key: False)) as log:
+        yield Agent(config, settings, SamplingSettings(), Notebooks(), log, context, threading.Semaphore(4))
+
+
+def reply(text: str = "", *commands: str, **fields: Any) -> Reply:
+    """A reply of 7 tokens to a prompt of 100, with a tool call for each command."""
+    calls = tuple(ToolCall("", "bash", {"command": command}) for command in commands)
+    usual = {"finish_reason": FinishReason.STOP, "n_tokens": 7, "prompt_tokens": 100, "tool_calls": calls}
+    return Reply(TASK.id, 0, text, **(usual | fields))
+
+
+def play(folder: Path, *replies: Reply, **settings: Any) -> tuple[Sample, list[Prompt]]:
+    """Play one episode with these replies, and then "Done.". Returns its sample, and the prompts that were sent."""
+    prompts: list[Prompt] = []
+    remaining = iter(replies)
+
+    def ask(request: Request) -> Reply:
+        prompts.append(request.prompt)
+        return next(remaining, reply("Done."))
+
+    with agent_in(folder, **settings) as agent:
+        return agent.play(ask, TASK, 0, 0), prompts
+
+
+def ending(sample: Sample) -> str | None:
+    """Why the sample's episode ended."""
+    assert sample.episode is not None
+    return sample.episode.ending

@@ -1,0 +1,118 @@
+"""The agent's loop, with scripted replies and without a sandbox."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from halo_forge.episode import AgentFormat, Call, Episode, Step
+from halo_forge.models.messages import Reply, ToolCall
+from halo_forge.solvers.conversation import conversation
+from halo_forge.store import GeneratedSample, Times
+from halo_forge.store.lines import decode_generated, encode_generated
+from halo_forge.types import FinishReason, Prices, Sample
+from support.loops import TASK, TEXT, ending, play, reply
+
+BROKEN = reply(broken_call="It is broken.")
+DOWN = reply(finish_reason=FinishReason.ERROR, error="the server is down")
+
+
+def test_each_result_goes_back_to_the_model_and_the_changes_are_the_sample(tmp_path: Path) -> None:
+    sample, prompts = play(tmp_path, reply("Two.", "one", "false two"))
+    assert (sample.text, ending(sample), sample.n_tokens, sample.prompt_tokens) == (
+        "one; false two",
+        "finished",
+        14,
+        200,
+    )
+    _, task, said, *results = prompts[1].messages
+    assert (task.content, said.content) == (TASK.prompt, "Two.")
+    assert [result.content for result in results] == ["exit status 0\none", "exit status 1\ntwo"]
+    assert [result.tool_call_id for result in results] == [call.id for call in said.tool_calls]
+    assert prompts[0].seed != prompts[1].seed
+
+
+def test_in_text_only_the_one_block_after_the_thinking_is_run(tmp_path: Path) -> None:
+    block = "```bash\n{}\n```\n".format
+    replies = reply(f"<think>\n{block('draft')}</think>\n{block('one')}"), reply(block("a") + block("b"))
+    sample, prompts = play(tmp_path, *replies, config=TEXT)
+    assert (sample.text, ending(sample), prompts[0].tools) == ("one", "finished", ())
+    assert "found 2" in prompts[2].messages[-1].content
+
+
+@pytest.mark.parametrize(
+    ("replies", "settings", "expected"),
+    [
+        ([reply("", "true")] * 3, {"max_steps": 3}, "step_limit"),
+        ([BROKEN] * 3, {}, "format_errors"),
+        ([BROKEN, BROKEN, reply("", "true"), BROKEN], {}, "finished"),
+        ([reply(finish_reason=FinishReason.CONTEXT)], {}, "context_full"),
+        ([reply("So", finish_reason=FinishReason.LENGTH)], {"context": 107}, "context_full"),
+        ([reply("So", finish_reason=FinishReason.LENGTH)], {"context": 1000}, "finished"),
+        ([reply("", "never", finish_reason=FinishReason.FILTERED)], {}, "content_filter"),
+        ([reply("", "true")] * 9, {"max_cost": 0.25, "prices": Prices(1000, 0)}, "cost_limit"),
+    ],
+)
+def test_every_ending_keeps_the_work_so_far(
+    tmp_path: Path, replies: list[Reply], settings: dict[str, Any], expected: str
+) -> None:
+    sample, _ = play(tmp_path, reply("", "fix"), *replies, **settings)
+    assert (ending(sample), sample.error) == (expected, None)
+    assert sample.text.startswith("fix")
+    assert "never" not in sample.text
+
+
+@pytest.mark.parametrize(
+    "bad",
+    [
+        BROKEN,
+        reply("", "cut", finish_reason=FinishReason.LENGTH),
+        reply(tool_calls=(ToolCall("", "bash", {"command": "first"}), ToolCall("", "python", {"command": "x"}))),
+        reply(tool_calls=(ToolCall("", "bash", {"command": ["ls"]}),)),
+    ],
+)
+def test_a_bad_call_is_neither_run_nor_sent_back(tmp_path: Path, bad: Reply) -> None:
+    sample, prompts = play(tmp_path, bad)
+    said, told = prompts[1].messages[2:]
+    assert (sample.text, said.tool_calls, told.role) == ("", (), "user")
+    assert "Nothing was run" in told.content
+
+
+@pytest.mark.parametrize(
+    ("failure", "words"), [(DOWN, "the server is down"), (reply("", "crash"), "the sandbox broke")]
+)
+def test_a_failure_of_the_server_or_the_sandbox_is_no_ending(tmp_path: Path, failure: Reply, words: str) -> None:
+    sample, _ = play(tmp_path, reply("", "fix"), failure)
+    assert (sample.finish_reason, sample.error, ending(sample)) == (FinishReason.ERROR, words, None)
+
+
+def test_a_resumed_episode_rebuilds_its_files_and_sends_the_request_that_failed(tmp_path: Path) -> None:
+    _, before = play(tmp_path, reply("", "one", echo={"reasoning_content": "Hm."}), DOWN)
+    sample, after = play(tmp_path, reply("", "two"))
+    assert after[0] == before[-1]
+    assert (sample.text, sample.n_tokens) == ("one; two", 21)
+
+
+def test_a_step_has_its_duration_unless_an_earlier_release_stored_it(tmp_path: Path) -> None:
+    step = {"text": "", "calls": [{"id": "a", "command": "old", "output": None, "exit_code": None, "echo": None}]}
+    line = {"problem_id": TASK.id, "index": 0, "problem_hash": TASK.hash, "number": 0, "step": step}
+    (tmp_path / "steps.jsonl").write_text(json.dumps(line) + "\n")
+    sample, _ = play(tmp_path, reply("", "new"))
+    assert sample.episode is not None
+    assert sample.text == "old; new"
+    assert [step.duration_s is None for step in sample.episode.steps] == [True, False, False]
+
+
+def test_a_call_of_another_tool_is_stored_and_sent_with_its_name_and_arguments() -> None:
+    edit = Call("b", "", "Edited.", tool="edit", arguments={"path": "a.py", "all": False})
+    episode = Episode(AgentFormat.TOOLS, "System", "Task", (Step("", (Call("a", "ls", "a.py"), edit)),))
+    line = encode_generated(GeneratedSample(replace(Sample("p", 0, ""), episode=episode), Times()))
+    assert json.loads(line)["episode"]["steps"][0]["calls"][0] == {"id": "a", "command": "ls", "output": "a.py"}
+    assert decode_generated(line).sample.episode == episode
+    sent = [(call.name, call.arguments) for call in conversation(episode)[2].tool_calls]
+    assert sent == [("bash", {"command": "ls"}), ("edit", edit.arguments)]
+    assert edit.shown == 'edit {"path": "a.py", "all": false}'
