@@ -35,6 +35,7 @@ class Ending(StrEnum):
     FORMAT_ERRORS = "format_errors"  # too many replies in a row had no usable call
     COST_LIMIT = "cost_limit"  # only with a configuration of mini-swe-agent
     FILTERED = "content_filter"  # a hosted server cut or withheld a reply
+    REFUSED = "refused"  # the server kept refusing this conversation while it answered other requests
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,8 +89,9 @@ class Step:
         is_cut: whether the reply reached the token limit.
         n_tokens, prompt_tokens, think_tokens: as in `halo_forge.types.Sample`, for this reply alone.
         cached_tokens: the prompt tokens that came from the engine's cache.
-        model, anomalies: as in `halo_forge.types.Sample`.
-        echo: fields of the reply that its server wants back in later requests. Finished episodes do not keep them.
+        cache_write_tokens, model, anomalies: as in `halo_forge.types.Sample`.
+        echo: fields of the reply that its server wants back in later requests. A sample keeps them only if its
+            episode can be continued.
         duration_s: the elapsed time of the request and of the commands; ``None`` in the runs of earlier releases.
     """
 
@@ -106,6 +108,7 @@ class Step:
     model: str | None = None
     anomalies: tuple[str, ...] = ()
     echo: dict[str, Any] | None = None
+    cache_write_tokens: int | None = None
     duration_s: float | None = field(default=None, compare=False, repr=False)  # equal steps take different times
 
     @property

@@ -65,6 +65,10 @@ class ModelError(UserError):
     """The model cannot be found, or no installed engine can run it."""
 
 
+class TemplateRefused(ModelError):
+    """The model's chat template raised an error for some messages."""
+
+
 class NoToolCalls(ModelError):
     """The model's server or chat template does not take tools. The solver that offered them adds the advice."""
 

@@ -19,7 +19,7 @@ from pydantic_core import PydanticCustomError
 
 from halo_forge._util.privacy import without_home
 from halo_forge.problems.fields import Label
-from halo_forge.types import Caveat, Estimate, Feedback, JSONObject
+from halo_forge.types import Caveat, Estimate, Feedback, JSONObject, Prices
 
 MAX_TRIES = 20
 _MAX = 10**15  # a larger number is a mistake and would break the arithmetic
@@ -125,6 +125,8 @@ class TokenCount(_ResultModel):
     """the prompt is counted once for each sample, and for an agent once for each step"""
     cached: Count | None = _omitted_if_none()
     """prompt tokens that came from a cache"""
+    cache_write: Count | None = _omitted_if_none()
+    """prompt tokens that a service wrote to its cache"""
     completion: Count | None = None
     truncated: Count = 0
     """samples that ended at the token limit"""
@@ -235,12 +237,19 @@ class Cost(_ResultModel):
     """US dollars per million generated tokens"""
     price_cached: Amount | None = _omitted_if_none()
     """US dollars per million prompt tokens from a cache"""
+    price_cache_write: Amount | None = _omitted_if_none()
+    """US dollars per million prompt tokens that are written to a cache"""
     prompt_tokens: Count | None = None
     completion_tokens: Count | None = None
     total: Amount | None = None
     """cost of all samples, including those that could not be judged"""
     per_solved: Amount | None = None
     """total divided by solved problems; null if none was solved"""
+
+    @property
+    def prices(self) -> Prices:
+        """The prices from which the cost was calculated."""
+        return Prices(self.price_in, self.price_out, self.price_cached, self.price_cache_write)
 
 
 class HardwareFigures(_ResultModel):
@@ -353,6 +362,8 @@ class Result(_ResultModel):
     """samples that could not be judged; they are excluded from every rate"""
     missing: Count = 0
     """planned samples that were not generated or judged because the run ended early"""
+    worst_case_pass_at_1: Rate | None = _omitted_if_none()
+    """pass@1 if all unscored and missing samples failed; only if there are any"""
     outcomes: dict[str, Count] = {}
     """number of samples by outcome; definitions: docs/reference/verdicts.md"""
     agent: AgentCount | None = _omitted_if_none()

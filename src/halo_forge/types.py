@@ -96,6 +96,7 @@ class FinishReason(StrEnum):
     CONTEXT = "context"  # the prompt did not fit, so nothing was generated
     FILTERED = "content_filter"  # a hosted server cut or withheld the answer
     ERROR = "error"  # the server returned no answer from the model, so the sample gets no verdict
+    REFUSED = "refused"  # a working server kept answering with an error, which the model's own text may have caused
     UNKNOWN = "unknown"  # the file or the server does not say
 
 
@@ -475,6 +476,8 @@ class Sample:
         feedback: for a later try, the message that the model received about its previous try.
         cached_tokens: the prompt tokens that came from a cache; ``None`` if the engine does not say.
         episode: an agent's transcript. `text` is then its final patch, and the token counts are sums over its steps.
+        cache_write_tokens: the prompt tokens that a service wrote to its cache, and charges more for.
+        refusal: the words with which the server kept refusing this answer, or the next step of this episode.
     """
 
     problem_id: str
@@ -494,6 +497,8 @@ class Sample:
     feedback: str | None = None
     cached_tokens: int | None = None
     episode: Episode | None = None
+    cache_write_tokens: int | None = None
+    refusal: str | None = None
 
     @property
     def key(self) -> SampleKey:
@@ -703,18 +708,32 @@ class Caveat:
 
 @dataclass(frozen=True, slots=True)
 class Prices:
-    """US dollars per million tokens. Without a price for `cached` prompt tokens, they cost as much as the others."""
+    """US dollars per million tokens.
+
+    Attributes:
+        cached: of prompt tokens from a cache; by default they cost as much as the others.
+        cache_write: of prompt tokens that are written to a cache; by default a quarter more, as at Anthropic.
+    """
 
     prompt: float
     completion: float
     cached: float | None = None
+    cache_write: float | None = None
 
-    def cost(self, prompt_tokens: int | None, n_tokens: int | None, cached_tokens: int | None = None) -> float | None:
+    def cost(
+        self,
+        prompt_tokens: int | None,
+        n_tokens: int | None,
+        cached_tokens: int | None = None,
+        cache_write_tokens: int | None = None,
+    ) -> float | None:
         """US dollars for some tokens; ``None`` if the prompt or the generated tokens were not counted."""
         if prompt_tokens is None or n_tokens is None:
             return None
         discount = 0.0 if self.cached is None else (cached_tokens or 0) * (self.prompt - self.cached)
-        return (prompt_tokens * self.prompt - discount + n_tokens * self.completion) / 1_000_000
+        write_price = 1.25 * self.prompt if self.cache_write is None else self.cache_write
+        surcharge = (cache_write_tokens or 0) * (write_price - self.prompt)
+        return (prompt_tokens * self.prompt - discount + surcharge + n_tokens * self.completion) / 1_000_000
 
 
 JSONObject = dict[str, Any]

@@ -337,6 +337,14 @@ class OutputOptions(Options):
         float | None,
         Option(metavar="USD", help="The price of a million prompt tokens from a cache.", show_default="--price-in"),
     ] = None
+    price_cache_write: Annotated[
+        float | None,
+        Option(
+            metavar="USD",
+            help="The price of a million prompt tokens that are written to a cache.",
+            show_default="1.25 times --price-in",
+        ),
+    ] = None
     hardware_metrics: HardwareMetrics = True
     results_jsonl: Annotated[
         bool, Option("--results-jsonl", help="Also write NAME_results.jsonl: each sample with 'result' and 'passed'.")
@@ -351,3 +359,6 @@ class OutputOptions(Options):
     ] = None
     fresh: Fresh = False
     rejudge: Rejudge = False
+    retry_refused: Annotated[
+        bool, Option("--retry-refused", help="Continue the episodes, and repeat the answers, that the server refused.")
+    ] = False

@@ -29,7 +29,7 @@ from halo_forge.store import RunFiles
 from halo_forge.types import JSONObject
 
 _CHOOSING = ("prompts", "limit", "only", "shard", "since", "until", "shuffle", "protocol")
-_NEVER_MATTER = ("fresh", "rejudge", "workers", "cluster", "concurrency", "hardware_metrics", "output")
+_NEVER_MATTER = ("fresh", "rejudge", "retry_refused", "workers", "cluster", "concurrency", "hardware_metrics", "output")
 
 
 @dataclass(frozen=True, slots=True)

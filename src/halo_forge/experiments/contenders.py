@@ -50,7 +50,8 @@ class Sampled:
             output.parent.mkdir(parents=True, exist_ok=True)
             atomic_write(output.with_name(_IDS), (f"{name}\n".encode() for name in ids))
         look = self.spec.given() | {"only": output.with_name(_IDS), "samples": samples}
-        self.spec = self.spec.model_copy(update={"fresh": False, "rejudge": False})  # these apply to the first run only
+        only_once = {"fresh": False, "rejudge": False, "retry_refused": False}  # these apply to the first run only
+        self.spec = self.spec.model_copy(update=only_once)
         earlier, self.earlier = self.earlier, ()
         reused = None if look.get("fresh") else _copy_earlier_run(earlier, RunFiles.of(output))
         if reused is None:

@@ -73,7 +73,8 @@ def run_suite(
     results, failures = {}, {}
     for number, (cell, spec) in enumerate(specs.items(), 1):
         title, digest = f"[{number}/{len(specs)}] {titles[cell]}", checked.digests[titles[cell]]
-        if not (fresh or rejudge or spec.track) and (known := complete.result(spec, digest)) is not None:
+        must_run = fresh or rejudge or spec.retry_refused or spec.track
+        if not must_run and (known := complete.result(spec, digest)) is not None:
             listener(Note(f"{title}: complete"))
             results[cell] = known
             continue

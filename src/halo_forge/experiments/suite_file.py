@@ -27,7 +27,7 @@ _KEYS = frozenset(RunSpec.model_fields) - {"samples_file"}
 _FILES = ("model", "prompts", "only", "few_shot", "python", "agent_config")
 _COMMAND_LINE_ONLY = ("fresh", "rejudge")  # in a file they would discard the progress whenever the run is resumed
 _OF_THE_SUITE = frozenset({"output", "html"})
-_PRICES = ("price_in", "price_out", "price_cached")
+_PRICES = ("price_in", "price_out", "price_cached", "price_cache_write")
 _OF_EITHER = {"workers", "cluster", *_PRICES, "hardware_metrics", "results_jsonl", "track"}
 # Which problems count and how they are judged has to be the same for all models.
 _OF_A_BENCHMARK = {*ScoreSettings.model_fields, "prompts"} - _OF_EITHER

@@ -178,6 +178,7 @@ class Capabilities:
         tool_advice: what to do if tool calls do not work; ``None`` if the engine never returns any.
         polls: whether the engine takes `halo_forge.models.messages.NOTHING_YET` among its requests.
         tells_context_later: whether `context` is known only after the first reply.
+        is_hosted: whether the model is a service's, which probably charges for tokens.
     """
 
     lanes: int = 4
@@ -185,6 +186,7 @@ class Capabilities:
     tool_advice: str | None = None
     polls: bool = False
     tells_context_later: bool = False
+    is_hosted: bool = False
 
 
 class Engine(Protocol):

@@ -19,10 +19,11 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-from halo_forge.errors import EngineError
+from halo_forge.errors import EngineError, TemplateRefused
 from halo_forge.models.base import Capabilities, ModelInfo, SamplingSettings, split_requests
 from halo_forge.models.messages import Prompt, Reply, Request, ready_request
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompting import refused_by_template
 from halo_forge.models.token_choice import penalized, sample_tokens
 from halo_forge.types import FinishReason
 
@@ -161,7 +162,11 @@ class _GenerationLoop:
         prompt, context = request.prompt, self._decoder.context
         if self._prompt is None or self._prompt[0] is not prompt:
             self._prompt = None  # frees its memory for the next prompt
-            tokens = self._tokenizer.encode(prompt)
+            try:
+                tokens = self._tokenizer.encode(prompt)
+            except TemplateRefused as error:
+                self._finished += refused_by_template(request, error)
+                return
             fits = len(tokens) < context
             self._prompt = prompt, tokens, self._decoder.prefill(tokens) if fits else None
         _, tokens, prefilled = self._prompt

@@ -101,6 +101,8 @@ class Prompt:
         chat_stop, completion_stop: the stop sequences for each of the two forms.
         lane: numbers the conversations that run side by side, from 0. Prompts of one lane go to the same slot or
             server, which has the earlier turns in its cache.
+        in_conversation: whether the model's own replies make up the prompt, or will. If a server or a chat template
+            keeps refusing such a prompt, the reply has `FinishReason.REFUSED`, and is not an error.
     """
 
     id: str
@@ -112,12 +114,18 @@ class Prompt:
     chat_stop: tuple[str, ...] = ()
     completion_stop: tuple[str, ...] = ()
     lane: int | None = None
+    in_conversation: bool = False
 
     @property
     def answer_start(self) -> str:
         """The start of the answer that a chat model continues; empty if the model writes a new message."""
         last = self.messages[-1]
         return last.content if last.role == "assistant" else ""
+
+    @property
+    def has_replies(self) -> bool:
+        """Whether the conversation has got beyond its system message and its first question."""
+        return self.in_conversation and sum(message.role != "system" for message in self.messages) > 1
 
     def seed_of(self, index: int) -> int:
         """The seed of a sample. Seeds are consecutive, because llama.cpp and vLLM give choice i the seed plus i."""
@@ -149,6 +157,14 @@ class Request:
         """The indices of the requested samples."""
         return range(self.first_index, self.first_index + self.count)
 
+    def refused(self, words: str) -> list[Reply]:
+        """The replies to a request that a server or a chat template refuses with these words."""
+        counts: dict[str, Any] = {"n_tokens": 0, "prompt_tokens": 0, "think_tokens": 0}
+        return [
+            Reply(self.prompt.id, index, "", finish_reason=FinishReason.REFUSED, refusal=words, **counts)
+            for index in self.indices
+        ]
+
 
 NOTHING_YET = Request(Prompt("", ()), count=0)
 """Stands in an iterable of requests while none is ready. The engine continues its work, and asks again later.
@@ -165,7 +181,7 @@ def ready_request(requests: Iterator[Request]) -> Request | None:
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """One answer of a model. The fields from `finish_reason` to `cached_tokens` are those of `halo_forge.types.Sample`.
+    """One answer of a model. Fields that are not described here are those of `halo_forge.types.Sample`.
 
     Attributes:
         prompt_id, index: identify the requested sample.
@@ -192,6 +208,8 @@ class Reply:
     tool_calls: tuple[ToolCall, ...] = ()
     broken_call: str | None = None
     echo: JSONObject | None = field(default=None, hash=False)
+    cache_write_tokens: int | None = None
+    refusal: str | None = None
 
     @property
     def key(self) -> tuple[str, int]:

@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Any
 
 from halo_forge import thinking
-from halo_forge.errors import ModelError, first_line
+from halo_forge.errors import ModelError, TemplateRefused, first_line
 from halo_forge.models import prompting
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt, Reply, Request
@@ -88,7 +88,7 @@ class PromptTokenizer:
                 messages, tokenize=tokenize, return_dict=False, **end, **arguments
             )
         except Exception as error:  # a template is third-party code and may raise anything
-            raise ModelError(f"the chat template refused {about}: {first_line(error)}; {advice}") from error
+            raise TemplateRefused(f"the chat template refused {about}: {first_line(error)}; {advice}") from error
 
     def encode(self, prompt: Prompt) -> list[int]:
         if self.style is PromptStyle.COMPLETION:

@@ -10,8 +10,9 @@ from dataclasses import replace
 from typing import Any
 
 from halo_forge import former, thinking
-from halo_forge.errors import ModelError
+from halo_forge.errors import ModelError, TemplateRefused
 from halo_forge.models.base import REASONING_EFFORTS, SamplingSettings
+from halo_forge.models.messages import Reply, Request
 from halo_forge.types import JSONObject, PromptStyle
 
 _TEMPLATE_TOKENS = 512  # allowance for what a chat template adds to a prompt
@@ -70,6 +71,17 @@ def check_switches(
         if not (known and effort in own.lower()):
             advice = f"give {' or '.join(known)}, or leave the option out" if known else "leave the option out"
             raise ModelError(f"--reasoning-effort {effort}: the chat template of {model} ignores it; {advice}")
+
+
+def refused_by_template(request: Request, error: TemplateRefused) -> list[Reply]:
+    """The replies to a request for which the chat template raised `error`.
+
+    Raises:
+        TemplateRefused: the model has not replied yet, so the user's own prompt is at fault.
+    """
+    if not request.prompt.has_replies:
+        raise error
+    return request.refused(str(error))
 
 
 def max_sequence_length(prompt: int, settings: SamplingSettings, longest_answer: int | None) -> int:

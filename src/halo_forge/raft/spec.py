@@ -22,6 +22,7 @@ NOT_FOR_RAFT = (
     "agent",
     *AGENT_SETTINGS,
     "price_cached",
+    "price_cache_write",
     "shard",
     "model_name",
     "concurrency",
@@ -37,6 +38,7 @@ NOT_FOR_RAFT = (
     "price_out",
     "results_jsonl",
     "rejudge",
+    "retry_refused",
 )
 """The settings of a run that RAFT does not take. `halo_forge.cli.verbs.training` has the reason for each."""
 

@@ -20,7 +20,7 @@ from halo_forge.types import JSONObject
 # The student's values for these would not fit another model, so the teacher starts from the defaults.
 _OF_ONE_MODEL = ("engine", "engine_option", "thinking", "reasoning_effort", "think_budget")
 _SAMPLING = ("max_tokens", "temperature", "top_p", "top_k", "min_p", "presence_penalty", "repetition_penalty")
-_PRICES = ("price_in", "price_out", "price_cached")
+_PRICES = ("price_in", "price_out", "price_cached", "price_cache_write")
 _KEYS = (*_OF_ONE_MODEL, *_SAMPLING, "concurrency", "request_field", *_PRICES)
 _REPEATABLE = ("engine_option", "request_field")
 

@@ -15,6 +15,7 @@ ENDING_MEANINGS = {
     Ending.FORMAT_ERRORS.value: "several replies in a row had no usable call",
     Ending.COST_LIMIT.value: "it reached the cost limit",
     Ending.FILTERED.value: "the server's content filter stopped it",
+    Ending.REFUSED.value: "the server kept refusing the conversation",
 }
 
 

@@ -39,7 +39,7 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
     """One episode of `result` as a trajectory. Its verdict, ending and patch are under ``extra``."""
     sample, verdict, episode, cost = judged.sample, judged.verdict, judged.sample.episode, result.cost
     assert episode is not None
-    prices = None if cost is None else Prices(cost.price_in, cost.price_out, cost.price_cached)
+    prices = None if cost is None else cost.prices
     steps = [{"source": "system", "message": episode.system}, {"source": "user", "message": episode.task}]
     steps += [_agent_step(step, number, prices) for number, step in enumerate(episode.steps, 1)]
     agent = _known(
@@ -58,7 +58,8 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
             total_prompt_tokens=sample.prompt_tokens,
             total_completion_tokens=sample.n_tokens,
             total_cached_tokens=sample.cached_tokens,
-            total_cost_usd=prices and prices.cost(sample.prompt_tokens, sample.n_tokens, sample.cached_tokens),
+            total_cost_usd=prices
+            and prices.cost(sample.prompt_tokens, sample.n_tokens, sample.cached_tokens, sample.cache_write_tokens),
             total_steps=len(steps),
         ),
         "extra": {
@@ -68,6 +69,7 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
             "outcome": verdict.outcome,
             "reward": verdict.score,
             "patch": sample.text,
+            **_known(refusal=sample.refusal),
         },
     }
     public = without_home(document)
@@ -88,7 +90,7 @@ def _agent_step(step: Step, number: int, prices: Prices | None) -> JSONObject:
         prompt_tokens=step.prompt_tokens,
         completion_tokens=step.n_tokens,
         cached_tokens=step.cached_tokens,
-        cost_usd=prices and prices.cost(step.prompt_tokens, step.n_tokens, step.cached_tokens),
+        cost_usd=prices and prices.cost(step.prompt_tokens, step.n_tokens, step.cached_tokens, step.cache_write_tokens),
     )
     return _known(
         source="agent",

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from halo_forge.episode import AgentFormat, Ending
 from halo_forge.errors import pluralise, quote
 from halo_forge.languages import Language
+from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems.base import ProblemSet
 from halo_forge.result import Result
 from halo_forge.results.idle_tests import has_idle_test
@@ -65,7 +66,7 @@ def caveats_of_tries(result: Result, symptoms: Symptoms) -> Iterator[Caveat]:
     run = _JudgedRun(result, (), symptoms, of_later_tries=True)
     for kind in (_open_tries, _full_feedback, _conversation_too_long):
         yield from kind(run)
-    for kind in (_other_model, _filtered, _cut_off):
+    for kind in (_other_model, _filtered, _refused, _cut_off):
         yield from (replace(caveat, kind=f"{caveat.kind}_later") for caveat in kind(run))
 
 
@@ -80,19 +81,47 @@ def _of_all_kinds(run: _JudgedRun) -> Iterator[Caveat]:
 def _incomplete(run: _JudgedRun) -> Iterator[Caveat]:
     if missing := run.result.missing:
         subject = pluralise(missing, "sample is", "samples are")
-        what = f"NOT COMPLETE: {subject} missing; these numbers cover only the other samples"
+        what = f"NOT COMPLETE: {subject} missing; these numbers cover only the other samples{_worst_case(run)}"
         yield Caveat("incomplete", what, "run the same command again", samples=missing)
 
 
 def _not_judged(run: _JudgedRun) -> Iterator[Caveat]:
     if unscored := run.result.unscored:
         what = f"{pluralise(unscored, 'sample')} could not be judged, and no rate includes them"
+        what += "" if run.result.missing else _worst_case(run)
         advice = "their lines in the file of samples say why"
         yield Caveat("not_judged", what, advice, len(run.symptoms.not_judged.problems) or None, unscored)
 
 
+def _worst_case(run: _JudgedRun) -> str:
+    rate = run.result.worst_case_pass_at_1
+    return "" if rate is None else f" (pass@1 is {rate:.1%} if all samples without a verdict fail)"
+
+
+def _refused(run: _JudgedRun) -> Iterator[Caveat]:
+    refused = run.symptoms.refused
+    if not refused:
+        return
+    words = min(run.symptoms.refusals.items(), key=lambda item: (-item[1], item[0]))[0]
+    found = Affected(refused.total(), {name for name, _ in refused})
+    counted = "which counts as a failure" if run.result.agent is None else "and the work so far was judged"
+    what = f"the server kept refusing {run.share(found)} ({words}), {counted}"
+    others = [
+        (count.n - refused[name, True] - refused[name, False], count.c - refused[name, True])
+        for name, count in (run.result.problems or {}).items()
+    ]
+    rate = mean_pass_at_k([(n, c) for n, c in others if n], 1).value
+    if rate is not None and not run.of_later_tries:
+        what += f"; without them, pass@1 is {rate:.1%}"
+    yield _on_samples("refused", found, what, "if the server is at fault, fix it, and add --retry-refused")
+
+
 def _open_tries(run: _JudgedRun) -> Iterator[Caveat]:
-    result, estimated = run.result, "the rate after tries assumes that they pass as often as the others"
+    result = run.result
+    estimated = "the rate after tries assumes that they pass as often as the others"
+    counts = [(one.n, one.c + sum(later.c for later in one.tries.values())) for one in (result.problems or {}).values()]
+    if (worst := mean_pass_at_k(counts, 1).value) is not None:
+        estimated += f" (it is {worst:.1%} if they all fail)"
     if missing := result.all_missing - result.missing:
         what = f"NOT COMPLETE: {pluralise(missing, 'later try is', 'later tries are')} missing; {estimated}"
         yield Caveat("incomplete_later", what, "run the same command again", samples=missing)
@@ -366,6 +395,7 @@ def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
 _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _incomplete,
     _not_judged,
+    _refused,
     _other_model,
     _several_models,
     _no_tests,

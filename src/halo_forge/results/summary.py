@@ -47,6 +47,7 @@ class _Tally:
     passed: int = 0
     repeats: int = 0
     bad_edits: int = 0
+    unscored: int = 0
     first_index: int | None = None
     first_passed: bool = False
 
@@ -69,6 +70,7 @@ class Totals:
     completion_tokens: int | None = 0
     think_tokens: int | None = 0
     cached_tokens: int | None = None
+    cache_write_tokens: int = 0
     truncated: int = 0
 
     def add(self, judged: JudgedSample) -> None:
@@ -79,6 +81,7 @@ class Totals:
         self.think_tokens = _plus(self.think_tokens, sample.think_tokens)
         if sample.cached_tokens is not None:  # servers leave the count out if it is 0
             self.cached_tokens = (self.cached_tokens or 0) + sample.cached_tokens
+        self.cache_write_tokens += sample.cache_write_tokens or 0
         self.truncated += sample.finish_reason is FinishReason.LENGTH
 
     def tokens(self, generation_s: float | None, thinking_cut: int) -> TokenCount:
@@ -86,6 +89,7 @@ class Totals:
         return TokenCount(
             prompt=self.prompt_tokens,
             cached=self.cached_tokens,
+            cache_write=self.cache_write_tokens or None,
             completion=completion,
             truncated=self.truncated,
             per_second=None if completion is None or not generation_s else completion / generation_s,
@@ -125,7 +129,9 @@ def summarize(
             totals.add(one)
             problem = by_id[one.sample.problem_id]
             symptoms.add(problem, one.sample, one.verdict)
-            if one.verdict.outcome is not Outcome.JUDGE_ERROR:
+            if one.verdict.outcome is Outcome.JUDGE_ERROR:
+                tally.unscored += 1
+            else:
                 tally.add(one.verdict)
                 failures.add(problem, one.sample, one.verdict)
                 if one.sample.episode is not None:
@@ -166,6 +172,7 @@ def summarize(
         ),
         unscored=totals.outcomes[Outcome.JUDGE_ERROR],
         missing=wanted - totals.outcomes.total(),
+        worst_case_pass_at_1=_worst_case(list(tallies.values()), wanted, run.get("samples")),
         outcomes={outcome.value: totals.outcomes[outcome] for outcome in Outcome if totals.outcomes[outcome]},
         agent=episodes.count(),
         swe_bench=_official_rate(problems.problems, tallies),
@@ -193,6 +200,18 @@ def summarize(
     )
     caveats = find_caveats(result, problems, symptoms)
     return result.model_copy(update={"caveats": caveats, "warnings": tuple(map(str, caveats))})
+
+
+def _worst_case(tallies: Sequence[_Tally], wanted: int, samples_each: int | None) -> float | None:
+    """pass@1 if every sample without a verdict failed; ``None`` if all have one.
+
+    A file may have any number of samples for a problem, and none for some problems.
+    """
+    if sum(tally.n for tally in tallies) >= wanted:
+        return None
+    asked = [(tally.passed, samples_each or tally.n + tally.unscored) for tally in tallies]
+    rates = [passed / samples for passed, samples in asked if samples]
+    return sum(rates) / len(rates) if rates else None
 
 
 def _official_rate(problems: Sequence[Problem], tallies: Mapping[str, _Tally]) -> SweBenchCount | None:
@@ -230,11 +249,12 @@ def _plus(total: int | None, more: int | None) -> int | None:
 
 def cost_of(tokens: TokenCount, solved: int, prices: Prices) -> Cost:
     """Cost of all samples. A total is ``None`` if a token count is missing, even if that kind of token costs 0."""
-    total = prices.cost(tokens.prompt, tokens.completion, tokens.cached)
+    total = prices.cost(tokens.prompt, tokens.completion, tokens.cached, tokens.cache_write)
     return Cost(
         price_in=prices.prompt,
         price_out=prices.completion,
         price_cached=prices.cached,
+        price_cache_write=prices.cache_write,
         prompt_tokens=tokens.prompt,
         completion_tokens=tokens.completion,
         total=total,

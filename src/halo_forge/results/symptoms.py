@@ -6,7 +6,7 @@ Memory use grows with the problems, not with the samples.
 from __future__ import annotations
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TypeVar
@@ -23,6 +23,7 @@ _MISSING_MODULE = re.compile(
     r"([^'.`]+)['`]|ImportError: (\w+) is required for ",  # pandas has words of its own for what it imports late
     re.MULTILINE,
 )
+_MAX_REFUSALS = 100  # different ones that are counted; a server's words may have the id of the request
 # An interpreter notices a program in another language only at run time.
 _OF_ANOTHER_LANGUAGE = (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.RUNTIME_ERROR)
 
@@ -50,6 +51,10 @@ class Symptoms:
     """by the missing module that the problem's own code imports"""
     prompt_too_long: Affected = field(default_factory=Affected)
     filtered: Affected = field(default_factory=Affected)
+    refused: Counter[tuple[str, bool]] = field(default_factory=Counter)
+    """samples that a server refused, by their problem and by whether they passed"""
+    refusals: Counter[str] = field(default_factory=Counter)
+    """the same samples, by the server's words"""
     only_reasoning: Affected = field(default_factory=Affected)
     cut_off: Affected = field(default_factory=Affected)
     thinking_opened: Affected = field(default_factory=Affected)
@@ -76,6 +81,10 @@ class Symptoms:
                 self.missing_for_tests[found[1]].add(sample)
             return
         self._add_reply(sample)
+        if sample.refusal is not None:
+            self.refused[problem.id, verdict.passed] += 1
+            if sample.refusal in self.refusals or len(self.refusals) < _MAX_REFUSALS:
+                self.refusals[sample.refusal] += 1
         if sample.episode is None and THINK.start not in sample.text:
             if THINK.end in sample.text:
                 self.thinking_opened.add(sample)

@@ -66,5 +66,8 @@ def _limits(spec: RunSpec, config: AgentConfig) -> AgentSettings:
 
 def _notes(spec: RunSpec, config: AgentConfig) -> Iterator[str]:
     yield from config.notes
+    is_left_open = config.temperature is None and "temperature" not in spec.chosen_sampling()
+    if spec.agent_config is not None and is_left_open and spec.sampling != "model":
+        yield "it sets no temperature; add --sampling model to use the model's own, as mini-swe-agent does"
     if config.max_cost is not None and spec.prices is None:
         yield f"its cost limit of ${config.max_cost:g} applies only with --price-in and --price-out"

@@ -43,6 +43,7 @@ from halo_forge.solvers.prompts import longest_answer, longest_prompt
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import differences, different_run, read_identity
+from halo_forge.store.refused import refused_samples
 from halo_forge.store.resume import OnVerdict, StoredProgress, peek
 from halo_forge.types import JSONObject, Sample, SampleKeys, SamplingOverrides
 from halo_forge.verifiers import feedback
@@ -158,8 +159,12 @@ class FromModel:
         elif self._spec.fresh:
             stored = StoredProgress()
         else:
+            files = RunFiles.of(self.output)
             with store_errors(self.output):
-                stored = peek(RunFiles.of(self.output))
+                stored = peek(files)
+                for sample in refused_samples(files) if self._spec.retry_refused else ():
+                    stored.judged.discard(sample.key)
+                    stored.waiting.discard(sample.key)
             if self._spec.rejudge:
                 stored = StoredProgress(waiting=SampleKeys(stored.judged | stored.waiting))
         if self._is_open:
@@ -272,6 +277,7 @@ class FromModel:
             samples=counts.to_generate,
             workers=self._spec.worker_count,
             concurrency=self._spec.concurrency,
+            has_prices=self._spec.prices is not None,
             workspaces=partial(_workspaces, judging),
             on_step=counts.stepped,
             cancel=self._cancel,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import astuple, dataclass
 from itertools import groupby, pairwise
 from operator import itemgetter
 from pathlib import Path
@@ -30,7 +30,7 @@ from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.identity import differences, different_run, read_identity, summarized
 from halo_forge.store.lines import decode_line, read_lines, read_samples_file
-from halo_forge.types import JSONObject, Prices
+from halo_forge.types import JSONObject
 
 _RESUME_ADVICE = "run the command of that shard again, and merge again"
 
@@ -120,7 +120,7 @@ def merge(
         raise different_run(files, found)
     page = checked_page(html, files.all(), merged.stem)
     cost = parts[0].result.cost
-    prices = None if cost is None else Prices(cost.price_in, cost.price_out, cost.price_cached)
+    prices = None if cost is None else cost.prices
     with RunStore.open(merged, identity, fresh=True) as store:  # an earlier merge may be of other verdicts
         for part in parts:
             part.add_to(store)
@@ -230,7 +230,7 @@ def _summary_settings(part: _ShardResult) -> dict[str, Any]:
         "feedback": part.result.feedback,
         "k": part.result.setting("k"),
         "metrics": list(part.result.metrics),
-        "prices": None if cost is None else [cost.price_in, cost.price_out, cost.price_cached],
+        "prices": None if cost is None else list(astuple(cost.prices)),
     }
 
 

@@ -51,6 +51,7 @@ def open_run(
         fresh=spec.fresh or (is_corrected and spec.samples_file is not None),  # the file has the texts
         rejudge=rejudge,
         renamed={} if earlier is None else earlier.renamed,
+        retry_refused=spec.retry_refused,
         on_verdict=on_verdict,
         reconcile=_Reconcile(earlier, rejudge, others),
     )

@@ -114,6 +114,7 @@ class ScoreSettings(JudgingSettings):
     price_in: Annotated[float | None, _PRICE] = None
     price_out: Annotated[float | None, _PRICE] = None
     price_cached: Annotated[float | None, _PRICE] = None
+    price_cache_write: Annotated[float | None, _PRICE] = None
     hardware_metrics: bool = True
     output: PathName | None = None
     results_jsonl: bool = False
@@ -126,8 +127,9 @@ class ScoreSettings(JudgingSettings):
         if (self.price_in is None) != (self.price_out is None):
             missing = "--price-in" if self.price_in is None else "--price-out"
             raise UserError(f"{missing} is missing; give both prices (0 is one), in US dollars for a million tokens")
-        if self.price_cached is not None and self.price_in is None:
-            raise UserError("--price-cached needs the other prices; add --price-in and --price-out")
+        for name in ("price_cached", "price_cache_write"):
+            if getattr(self, name) is not None and self.price_in is None:
+                raise UserError(f"{option(name)} needs the other prices; add --price-in and --price-out")
         return self
 
     @property
@@ -145,7 +147,7 @@ class ScoreSettings(JudgingSettings):
         """The prices of tokens, if they were given."""
         if self.price_in is None or self.price_out is None:
             return None
-        return Prices(self.price_in, self.price_out, self.price_cached)
+        return Prices(self.price_in, self.price_out, self.price_cached, self.price_cache_write)
 
 
 class RunSettings(ScoreSettings):
@@ -178,6 +180,7 @@ class RunSettings(ScoreSettings):
     concurrency: Annotated[int | None, between(1, 1024)] = None
     model_name: str | None = None
     rejudge: bool = False
+    retry_refused: bool = False
     agent: bool | None = None
     agent_format: Literal["tools", "text"] | None = None
     agent_config: PathName | None = None

@@ -36,7 +36,10 @@ class AgentSettings:
 
     def identity(self) -> JSONObject:
         """The settings as a run stores them."""
-        return asdict(self)
+        stored = asdict(self)
+        if self.prices is not None and self.prices.cache_write is None:
+            del stored["prices"]["cache_write"]  # earlier releases do not have this price
+        return stored
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +51,7 @@ class Session:
         workers: how many programs the run judges at once, which shows how much the machine can do.
         concurrency: the user's ``--concurrency``.
         workspaces: returns the source of workspaces, and raises `UserError` if this machine can't have any.
+        has_prices: whether the user gave the prices of tokens.
         on_step: is told, from any thread, of each reply that is not a whole sample.
     """
 
@@ -55,6 +59,7 @@ class Session:
     samples: int
     workers: int
     concurrency: int | None
+    has_prices: bool
     workspaces: Callable[[], Workspaces]
     on_step: Callable[[Reply], None]
     cancel: threading.Event

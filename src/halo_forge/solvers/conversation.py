@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import itertools
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
 from halo_forge.episode import TOOL_DESCRIPTION, TOOL_NAME, TOOL_PARAMETERS, AgentFormat, Episode, Step
 from halo_forge.models.messages import Message, Tool, ToolCall
@@ -12,19 +14,43 @@ BASH = Tool(TOOL_NAME, TOOL_DESCRIPTION, TOOL_PARAMETERS)
 _NO_TEXT = "(no answer)"  # servers reject an empty message
 
 
-def conversation(episode: Episode) -> tuple[Message, ...]:
-    """The messages of an episode. A broken call is never among them as a call."""
+def conversation(episode: Episode, *, with_echo: bool = False) -> tuple[Message, ...]:
+    """The messages of an episode. A broken call is never among them as a call, and no two calls have the same id.
+
+    Args:
+        with_echo: whether the messages have what the server wants back, which is of no use to other readers.
+    """
     messages = [Message("system", episode.system), Message("user", episode.task)]
-    for step in episode.steps:
-        messages += _messages_of(step, episode.format)
+    for step in _with_unique_ids(episode.steps):
+        messages += _messages_of(step if with_echo else without_echo(step), episode.format)
     return tuple(messages)
+
+
+def without_echo(step: Step) -> Step:
+    """The step without what only its server needs."""
+    return replace(step, echo=None, calls=tuple(replace(call, echo=None) for call in step.calls))
+
+
+def _with_unique_ids(steps: Iterable[Step]) -> Iterator[Step]:
+    """Some models write the ids of their calls themselves, and repeat them. Servers then refuse the conversation."""
+    used: set[str] = set()
+    for step in steps:
+        calls = []
+        for call in step.calls:
+            # Kimi's ids have to stay `functions.NAME:NUMBER`. Mistral's have to be nine letters or digits.
+            name, colon, _ = call.id.rpartition(":")
+            others = (f"{name}:{number}" if colon else f"r{number:08}" for number in itertools.count(len(used)))
+            unique = next(one for one in itertools.chain([call.id], others) if one not in used)
+            used.add(unique)
+            calls.append(replace(call, id=unique))
+        yield replace(step, calls=tuple(calls))
 
 
 def _messages_of(step: Step, form: AgentFormat) -> Iterator[Message]:
     answered = [call for call in step.calls if call.output is not None]
     if step.format_error is not None:
         if not step.is_dropped:
-            yield Message("assistant", step.text if step.text.strip() else _NO_TEXT)
+            yield Message("assistant", step.text if step.text.strip() else _NO_TEXT, echo=step.echo)
         yield Message("user", step.format_error)
     elif form is AgentFormat.TEXT:
         yield Message("assistant", step.text)

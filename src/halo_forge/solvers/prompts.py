@@ -31,6 +31,7 @@ def prompt_for(problem: Problem, settings: SamplingSettings) -> Prompt:
         sampling=problem.sampling,
         chat_stop=stop_sequences(problem, settings, PromptStyle.CHAT),
         completion_stop=stop_sequences(problem, settings, PromptStyle.COMPLETION),
+        in_conversation=bool(problem.history),
     )
 
 

@@ -98,4 +98,6 @@ def _as_sample(reply: Reply, problem: Problem) -> Sample:
         anomalies=reply.anomalies,
         error=reply.error,
         cached_tokens=reply.cached_tokens,
+        cache_write_tokens=reply.cache_write_tokens,
+        refusal=reply.refusal,
     )

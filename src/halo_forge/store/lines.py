@@ -111,6 +111,8 @@ class GeneratedLine(BaseModel):
     error: str | None = None
     feedback: str | None = None
     cached_tokens: int | None = None
+    cache_write_tokens: int | None = None
+    refusal: str | None = None
     episode: Episode | None = None
     times: Times
 
@@ -163,7 +165,7 @@ _NAMES: dict[type, list[str]] = {kind: [field.name for field in fields(kind)] fo
 # These fields are written only if they are not None.
 _OPTIONAL_FIELDS = frozenset(
     {"think_tokens", "token_ids", "reasoning", "model", "anomalies", "error", "case", "stdout", "program", "same_as"}
-    | {"feedback", "errors", "cached_tokens", "episode"}
+    | {"feedback", "errors", "cached_tokens", "cache_write_tokens", "refusal", "episode"}
 )
 
 

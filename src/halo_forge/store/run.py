@@ -26,6 +26,7 @@ from halo_forge.store.lines import (
     encode_line,
     read_samples_file,
 )
+from halo_forge.store.refused import reopen_refused
 from halo_forge.store.resume import OnVerdict, StoredProgress, rename_waiting, requeue_judged, resume
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
 
@@ -78,6 +79,7 @@ class RunStore:
         reconcile: Reconcile = require_equal,
         rejudge: bool = False,
         renamed: Mapping[str, str] | None = None,
+        retry_refused: bool = False,
     ) -> RunStore:
         """Start the run whose result will be `output`, or resume it.
 
@@ -90,6 +92,7 @@ class RunStore:
             reconcile: decides whether the stored run matches `identity`, and returns the run's new identity.
             rejudge: judge all stored texts again. The old verdicts are kept in a backup.
             renamed: for `rejudge`, the new id of each problem whose id has changed.
+            retry_refused: generate the samples again that a server refused. The identity needs the problems' hashes.
 
         Raises:
             StoreError: another process has the run open, `output` belongs to a different run, or it cannot be written.
@@ -101,6 +104,8 @@ class RunStore:
             output.parent.mkdir(parents=True, exist_ok=True)
             lock, now = _claim(files, now, fresh, reconcile, rejudge, renamed or {})
             try:
+                if retry_refused:
+                    reopen_refused(files, now["problems"]["hashes"])
                 return cls(files, lock, now, resume(files, on_verdict or (lambda *_: None)))
             except BaseException:
                 disk.unlock(lock)

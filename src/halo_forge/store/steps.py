@@ -7,7 +7,7 @@ episode is a part of its sample, and its lines here are dropped.
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -56,7 +56,15 @@ class StepLog:
 
     def add(self, problem: Problem, index: int, number: int, step: Step) -> None:
         """Store the step `number`, from 0, of an episode."""
-        line = encode_line(asdict(_StepLine(problem.id, index, problem.hash, number, step)))
+        self._append(_StepLine(problem.id, index, problem.hash, number, step))
+
+    def restore(self, key: SampleKey, problem_hash: str, steps: Iterable[Step]) -> None:
+        """Store the steps of an episode that had ended, so that the next session continues it."""
+        for number, step in enumerate(steps):
+            self._append(_StepLine(*key, problem_hash, number, step))
+
+    def _append(self, stored: _StepLine) -> None:
+        line = encode_line(asdict(stored))
         with self._lock:
             if not self._is_closed:  # a cancelled episode may outlive the run
                 self._appender.append(line)

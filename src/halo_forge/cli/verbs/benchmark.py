@@ -125,7 +125,10 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
     """The options of ``benchmark score``."""
 
     COMMON = ("prompts", "protocol", "k", "output", "html")
-    LEFT_OUT: ClassVar = {"rejudge": "nothing is generated, so --fresh does the same"}
+    LEFT_OUT: ClassVar = {
+        "rejudge": "nothing is generated, so --fresh does the same",
+        "retry_refused": "no server is asked",
+    }
 
     samples_file: Annotated[
         str, typer.Argument(metavar="SAMPLES", parser=options.typed_path, help="A .jsonl or .json file, or a folder.")

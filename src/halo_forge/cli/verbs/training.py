@@ -145,8 +145,10 @@ class RaftOptions(
         "price_in": "the model runs on this machine; a teacher takes it with --teacher-option",
         "price_out": "the model runs on this machine; a teacher takes it with --teacher-option",
         "price_cached": "the model runs on this machine; a teacher takes it with --teacher-option",
+        "price_cache_write": "the model runs on this machine; a teacher takes it with --teacher-option",
         "results_jsonl": "each phase has its own sample file, with the verdicts",
         "rejudge": "later cycles were trained on the stored verdicts",
+        "retry_refused": "later cycles were trained on the stored verdicts",
     }
 
     model: Model = field()

@@ -11,7 +11,7 @@ from typing import Protocol
 
 import httpx
 
-from halo_forge.errors import EngineError, ModelError, first_line
+from halo_forge.errors import EngineError, TemplateRefused, first_line
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
@@ -76,7 +76,7 @@ class RunningModel(ABC):
         )
         if answer.is_error:
             reason = str(answer.json()["error"]["message"]).strip().splitlines()[-1]  # after an excerpt of the template
-            raise ModelError(f"the chat template refused {about}: {reason}")
+            raise TemplateRefused(f"the chat template refused {about}: {reason}")
         return str(answer.json()["prompt"])
 
     def close(self) -> None:

@@ -36,7 +36,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge import thinking
-from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls
+from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused
 from halo_forge.models import prompting
 from halo_forge.models.base import OFF, Capabilities, ModelInfo, SamplingSettings, split_requests
 from halo_forge.models.gguf import file_size, read_header, sha256_of
@@ -176,7 +176,13 @@ class LlamaCppEngine:
     ) -> None:
         """Generate the samples of one request, and pass each to `deliver`. This is a `request_pool.AnswerRequest`."""
         prompt = request.prompt
-        prompt_fields, opened = self._prompt_fields(model, prompt)
+        try:
+            prompt_fields, opened = self._prompt_fields(model, prompt)
+        except TemplateRefused as error:
+            prefill_done()
+            for refusal in prompting.refused_by_template(request, error):
+                deliver(refusal)
+            return
         body = self._body(request) | prompt_fields
         stream = Stream(request, self._style, deliver, opened, self._own_stops(prompt))
         caught: list[Exception] = []
@@ -239,10 +245,11 @@ class LlamaCppEngine:
             return {"prompt": prompt.text}, ""
         messages, tools = prompt.message_dicts(), prompt.tool_fields()
         chat = {"messages": messages, "chat_template_kwargs": settings.template_arguments, **tools}
+        # Also where llama.cpp renders the chat itself, because only here is an error known to be the template's.
+        text = model.render(messages, settings.template_arguments, f"problem '{prompt.id}'", tools)
         if tools:  # only the chat parser finds tool calls
             limit = {} if settings.think_budget is None else {"thinking_budget_tokens": settings.think_budget}
             return {**chat, **limit, "reasoning_format": "deepseek"}, ""
-        text = model.render(messages, settings.template_arguments, f"problem '{prompt.id}'")
         opened = thinking.opened_by(text)
         if settings.think_budget is None:
             return {"prompt": text}, opened

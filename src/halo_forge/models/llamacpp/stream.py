@@ -9,9 +9,10 @@ from typing import Any
 from halo_forge import thinking
 from halo_forge.errors import EngineError
 from halo_forge.models import prompting
-from halo_forge.models.messages import Reply, Request
-from halo_forge.models.openai.failures import reports_broken_call
+from halo_forge.models.messages import Prompt, Reply, Request
+from halo_forge.models.openai.failures import reports_broken_call, reports_server_fault
 from halo_forge.models.openai.tool_calls import UNPARSED_CALL, CallReader
+from halo_forge.models.wire.chat import REASONING_CONTENT, EchoReader
 from halo_forge.types import FinishReason, PromptStyle
 
 _OVERFLOW = "exceed_context_size_error"
@@ -37,6 +38,7 @@ class Stream:
     _pieces: list[list[str]] = field(init=False)
     _ended: tuple[int, FinishReason] = (0, FinishReason.UNKNOWN)  # the latest choice to end; its usage comes next
     _calls: CallReader = field(default_factory=CallReader)  # a request with tools is for one sample
+    _echo: EchoReader = field(default_factory=EchoReader)
     _timings: dict[str, Any] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -48,20 +50,12 @@ class Stream:
         if not self.missing:
             return
         if "error" in chunk:
-            error = chunk["error"]
-            if self.request.prompt.tools and reports_broken_call(str(error.get("message"))):
-                self._finish_unparsed()
-                return
-            if error.get("type") != _OVERFLOW:
-                raise EngineError(
-                    f"llama.cpp refused problem '{self.request.prompt.id}': {error.get('message', error)}"
-                )
-            for offset in range(self.request.count):
-                self._finish(offset, FinishReason.CONTEXT, 0, error.get("n_prompt_tokens"))
+            self._finish_failed(chunk["error"])
             return
         self._timings = chunk.get("timings") or self._timings
         for choice in chunk.get("choices", ()):
             self._calls.add(choice.get("delta") or {})
+            self._echo.add(choice.get("delta") or {})
             offset = choice["index"]
             pieces = self._pieces[offset]
             if text := choice["delta"].get("content") if "delta" in choice else choice.get("text"):
@@ -77,6 +71,20 @@ class Stream:
             self._finish(
                 *self._ended, usage["completion_tokens"], usage["prompt_tokens"], cached=self._timings.get("cache_n")
             )
+
+    def _finish_failed(self, error: dict[str, Any]) -> None:
+        """Deliver the replies that an error of llama.cpp stands for. Raises `EngineError` if it is llama.cpp's own."""
+        prompt, words = self.request.prompt, str(error.get("message", error))
+        if error.get("type") == _OVERFLOW:
+            for offset in range(self.request.count):
+                self._finish(offset, FinishReason.CONTEXT, 0, error.get("n_prompt_tokens"))
+        elif prompt.tools and reports_broken_call(words):
+            self._finish_unparsed()
+        elif self.missing == 1 == self.request.count and _is_about_the_text(words, prompt):
+            self.missing = 0
+            self.deliver(self.request.refused(words)[0])
+        else:
+            raise EngineError(f"llama.cpp refused problem '{prompt.id}': {words}")
 
     def _cut(self, pieces: list[str]) -> str | None:
         """The text before a stop sequence, if the last piece completed one."""
@@ -114,7 +122,8 @@ class Stream:
         prompt, index = self.request.prompt, self.request.first_index + offset
         pieces = self._pieces[offset]
         calls, broken_call = self._calls.finish()
-        reasoning = self._calls.echo.get("reasoning_content")  # with tools, llama.cpp takes it out of the text
+        echo = self._echo.finish("", "")
+        reasoning = echo.get(REASONING_CONTENT) or None  # with tools, llama.cpp takes it out of the text
         self.missing -= 1
         self.deliver(
             Reply(
@@ -130,7 +139,12 @@ class Stream:
                 reasoning=reasoning,
                 tool_calls=calls,
                 broken_call=broken_call,
-                echo=self._calls.echo or None,
+                echo=echo or None,
                 cached_tokens=None if prompt.lane is None else cached,
             )
         )
+
+
+def _is_about_the_text(words: str, prompt: Prompt) -> bool:
+    """Whether an error is about what the model wrote: now, or earlier in a conversation that llama.cpp had taken."""
+    return reports_broken_call(words) or (prompt.has_replies and not reports_server_fault(words))

@@ -2,7 +2,7 @@
 
 ``URL`` names a server. If the server hosts several models, append ``#MODEL``. Several servers with the same model are
 separated by commas, or listed in a file. A model's name without a URL refers to the server at ``OPENAI_BASE_URL``. The
-key is read from ``OPENAI_API_KEY`` and nowhere else.
+key is read from ``OPENAI_API_KEY`` and nowhere else. A URL that ends in the path of a chat API selects that API.
 """
 
 from __future__ import annotations
@@ -15,10 +15,12 @@ from urllib.parse import urlsplit
 from halo_forge._util.files import Source, open_file, read_text
 from halo_forge.errors import ModelError
 from halo_forge.models.base import is_url
+from halo_forge.models.openai.kinds import Api
 
 BASE_URL, API_KEY = "OPENAI_BASE_URL", "OPENAI_API_KEY"
 EXAMPLE = "http://localhost:8000/v1"
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")
+_SELECTABLE = (Api.CHAT, Api.RESPONSES, Api.MESSAGES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +30,7 @@ class Address:
     base: str  # the URL that paths such as ``/chat/completions`` are appended to; without a trailing slash
     model: str | None  # the server's name for the model; `None` means the server's only model
     is_local: bool  # whether the server runs on this machine, so that no proxy is used
+    api: Api | None = None  # the API that the user selected
 
 
 def parse_address(model: str, environment: Mapping[str, str]) -> Address:
@@ -100,4 +103,7 @@ def _parsed(url: str, where: str) -> Address:
     if not host or (not has_port and parts.netloc.endswith(":")) or " " in parts.netloc:
         raise ModelError(f"{where}: not a valid server URL; write for example {EXAMPLE}")
     path = parts.path.rstrip("/") or "/v1"  # the default path of OpenAI-compatible servers
-    return Address(f"{parts.scheme}://{parts.netloc}{path}", parts.fragment or None, host in _LOOPBACK)
+    api = next((api for api in _SELECTABLE if path.endswith(api.value)), None)
+    if api is not None:
+        path = path.removesuffix(api.value)
+    return Address(f"{parts.scheme}://{parts.netloc}{path}", parts.fragment or None, host in _LOOPBACK, api)

@@ -1,8 +1,8 @@
 """Get the samples of one request from a server, retrying until there are answers or a reason for giving up.
 
 A server's failure is never the model's: a sample without an answer has `FinishReason.ERROR`. Only a prompt that is
-longer than the context, an answer that a content filter withheld, and one that was aborted in a loop count against the
-model.
+longer than the context, an answer that a content filter withheld, one that was aborted in a loop, and a refusal of what
+the model wrote (`halo_forge.models.openai.refusals`) count against the model.
 """
 
 from __future__ import annotations
@@ -19,12 +19,13 @@ from halo_forge import thinking
 from halo_forge.errors import ModelError, NoToolCalls
 from halo_forge.models import prompting
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.messages import Prompt, Reply, Request
+from halo_forge.models.messages import Message, Prompt, Reply, Request
 from halo_forge.models.openai import servers
 from halo_forge.models.openai.checks import AnswerChecks
-from halo_forge.models.openai.failures import NoAnswer, RequestRejected
+from halo_forge.models.openai.failures import EmptyAnswer, NoAnswer, RequestRejected, TransientError
 from halo_forge.models.openai.http import ServerClient
 from halo_forge.models.openai.kinds import OLLAMA, Api
+from halo_forge.models.openai.refusals import RefusalTest, Refused
 from halo_forge.models.openai.reply import Choice, ReplyReader
 from halo_forge.models.openai.request_format import RequestFormat, rejected_settings, request_body, without_rejected
 from halo_forge.models.openai.sampling_fields import ThinkingField
@@ -35,7 +36,8 @@ _log = logging.getLogger(__name__)
 
 _SAMPLES_PER_REQUEST = 4  # if the server reports the token ids of each
 _PROMPT_SPECIFIC_STATUSES = (400, 413, 422, 451)  # HTTP statuses of rejections that a single prompt may cause
-_OPENING_MESSAGES = 2  # of a conversation, before the model's first reply
+_REJECTIONS_BEFORE_OTHER_ECHO = 2  # a single one may be chance
+_CONTROL = "Reply with OK."
 _ANSWERS_TO_WIDEN = 50  # answers in a row after which one more concurrent request is allowed
 
 
@@ -67,6 +69,7 @@ class Asker:
         self._client = client
         self._settings = settings
         self._chosen = chosen
+        self._accepted_echo: set[str] = set()
         self.checks = AnswerChecks(form.model, settings, client.base)
         self._throttle = _Throttle(concurrency)
         self.needs_context = form.model.kind is OLLAMA
@@ -78,45 +81,116 @@ class Asker:
             ModelError: the server refuses something that the user has to change.
             EngineError: the server is down.
         """
-        refusals = 0
+        try:
+            form, choices = await self._until_answered(request)
+        except NoAnswer as error:
+            return self._no_answer(request, str(error))
+        except Refused as refused:
+            if (choice := _meaning_of(refused, request.prompt)) is None:
+                return request.refused(str(refused))
+            form, choices = self.format, [choice] * request.count
+        else:
+            await self._learn(request.prompt, form, choices[0])
+        return [self._reply(request, offset, choice, form) for offset, choice in enumerate(choices)]
+
+    async def _until_answered(self, request: Request) -> tuple[RequestFormat, list[Choice]]:
+        """The format that the server accepted, and its answers. Raises `NoAnswer` or `Refused` if it gave none."""
+        prompt = request.prompt
+        test = RefusalTest(partial(self._answers_control, request))
+        rejections = 0
         while True:
             try:
                 async with self._throttle.slot() as width:
                     form = self.format
-                    choices = await self._within_context(request, form)
-            except NoAnswer as error:
-                return self._no_answer(request, str(error))
+                    choices = await self._within_context(request, form, test)
             except RequestRejected as rejected:
-                if self._adapt(form, rejected) or (rejected.is_shared_context_full and self._throttle.narrow(width)):
+                if self._adapt(prompt, form, rejected):
                     continue
-                refusals += 1
-                is_worth_asking_again, why = self._classify(request.prompt, form, rejected)
-                if not is_worth_asking_again or refusals >= self._client.retry.max_failed_answers:
-                    return self._no_answer(request, why)
-                await asyncio.sleep(self._client.retry.delay_s(refusals))
+                if rejected.is_shared_context_full and self._throttle.narrow(width):
+                    continue
+                rejections += 1
+                if rejections == _REJECTIONS_BEFORE_OTHER_ECHO:
+                    answered = await self._with_other_echo(request, form, rejected)
+                    if answered is not None:
+                        return answered
+                await self._pause_or_give_up(prompt, form, rejected, rejections, test)
                 continue
-            if form.sent_stops(request.prompt) and any(map(_stopped_in_thinking, choices)):
-                self.format = replace(self.format, thinks=True)
-                continue
-            await self._learn(form, choices[0])
-            return [self._reply(request, offset, choice, form) for offset, choice in enumerate(choices)]
+            if not (form.sent_stops(prompt) and any(map(_stopped_in_thinking, choices))):
+                return form, choices
+            self.format = replace(self.format, thinks=True)
 
-    async def _send(self, request: Request, form: RequestFormat, max_tokens: int) -> list[Choice]:
-        client = self._client
-        url = f"{client.root if form.api.is_ollamas else client.base}{form.api.value}"
-        body = request_body(request, self._settings, form, max_tokens)
-        is_chat, is_ollama = form.style is PromptStyle.CHAT, form.model.kind is OLLAMA
-        reader = partial(
-            ReplyReader,
-            request.count,
-            max_tokens,
-            is_chat=is_chat,
-            is_ollama=is_ollama,
-            has_tools=bool(request.prompt.tools),
+    async def _pause_or_give_up(
+        self, prompt: Prompt, form: RequestFormat, rejected: RequestRejected, rejections: int, test: RefusalTest
+    ) -> None:
+        is_last = rejections >= self._client.retry.max_failed_answers
+        is_tested = prompt.in_conversation and rejected.may_be_refusal
+        if is_tested:
+            await test.note(rejected)
+        if is_last or not is_tested:
+            is_worth_asking_again, why = self._classify(prompt, form, rejected)
+            if is_last or not is_worth_asking_again:
+                raise NoAnswer(why)
+        await asyncio.sleep(self._client.retry.delay_s(rejections))
+
+    async def _answers_control(self, request: Request) -> bool:
+        """Whether the server answers a request that differs from this one only in what the model has written.
+
+        For a first question, that is what the model writes now. So the question also has to pass with a limit of one
+        token, or else the prompt is at fault, which is not the model's work.
+        """
+        form, prompt = self.format, request.prompt
+        question = replace(prompt, messages=(Message("user", _CONTROL),), text=_CONTROL, tools=())
+        controls = [(question, self._settings.of(prompt).max_total_tokens)]
+        if not prompt.in_conversation:
+            controls.insert(0, (prompt, form.fewest_tokens))
+        for control, max_tokens in controls:
+            one = Request(control, request.first_index)
+            body = request_body(one, self._settings, form, max_tokens)
+            reader = _reader(one, form, max_tokens)
+            try:
+                await self._client.request_once(self._url(form), body, reader, as_anthropic=form.api is Api.MESSAGES)
+            except TransientError:
+                return False
+            except RequestRejected as rejected:
+                if not rejected.is_cut_in_thought:
+                    return False
+        self.has_answered = True
+        return True
+
+    async def _with_other_echo(
+        self, request: Request, form: RequestFormat, rejected: RequestRejected
+    ) -> tuple[RequestFormat, list[Choice]] | None:
+        """Send the model's earlier thinking in other ways, and keep the first way that is answered."""
+        while (echo := form.echo.after(rejected, request.prompt, self._accepted_echo)) is not None:
+            form = replace(form, echo=echo)
+            try:
+                choices = await self._within_context(
+                    request, form, RefusalTest(partial(self._answers_control, request))
+                )
+            except RequestRejected as again:
+                rejected = again
+                continue
+            if refused := sorted(echo.left_out - self.format.echo.left_out):
+                message = "the server at %s refuses its own field %s, so the model does not see its earlier thinking"
+                _log.warning(message, self._client.base, " and ".join(refused))
+            self.format = replace(self.format, echo=echo)
+            return form, choices
+        return None
+
+    def _url(self, form: RequestFormat) -> str:
+        return f"{self._client.root if form.api.is_ollamas else self._client.base}{form.api.value}"
+
+    async def _send(self, request: Request, form: RequestFormat, max_tokens: int, test: RefusalTest) -> list[Choice]:
+        return await self._client.request(
+            self._url(form),
+            request_body(request, self._settings, form, max_tokens),
+            f"problem '{request.prompt.id}'",
+            partial(_reader, request, form, max_tokens),
+            as_anthropic=form.api is Api.MESSAGES,
+            on_failure=test.note,
         )
-        return await client.request(url, body, f"problem '{request.prompt.id}'", reader)
 
-    async def _within_context(self, request: Request, form: RequestFormat) -> list[Choice]:
+    async def _within_context(self, request: Request, form: RequestFormat, test: RefusalTest) -> list[Choice]:
         """Send a request and return its choices, with a lower token limit if the server's context requires it.
 
         A rejection that counts against the model (content filter, unfinished thinking, too long a prompt) is returned
@@ -124,12 +198,14 @@ class Asker:
         """
         max_tokens = self._settings.of(request.prompt).max_total_tokens
         try:
-            return await self._send(request, form, max_tokens)
+            return await self._send(request, form, max_tokens, test)
         except RequestRejected as rejected:
             if rejected.code == "content_filter":  # of a hosted server
                 return [Choice("", FinishReason.FILTERED, 0)] * request.count
             if rejected.is_about_a_call and request.prompt.tools:
                 return [Choice("", FinishReason.UNKNOWN, broken_call=UNPARSED_CALL)] * request.count
+            if rejected.is_about_a_call:  # without tools, the server could not parse the answer itself
+                raise Refused(rejected) from rejected
             if rejected.is_cut_in_thought:
                 return [Choice(f"{thinking.THINK.start}\n", FinishReason.LENGTH)] * request.count
             if not rejected.is_about_context or rejected.is_shared_context_full:
@@ -137,26 +213,28 @@ class Asker:
             too_long = rejected
         self.checks.context = context = too_long.context or self.checks.context
         try:
-            shortest = servers.FEW_TOKENS if form.api is Api.RESPONSES else 1
-            (probe,) = await self._send(replace(request, count=1), form, shortest)
+            (probe,) = await self._send(replace(request, count=1), form, form.fewest_tokens, test)
         except RequestRejected as again:
             if not again.is_about_context or again.is_shared_context_full:
                 raise
             return [Choice("", FinishReason.CONTEXT, 0, again.prompt_tokens)] * request.count
         # The prompt fits, so the answer may fill the rest of the context.
         if context is None or probe.prompt_tokens is None:
-            if len(request.prompt.messages) > _OPENING_MESSAGES and self._settings.reuses_prompts:
+            if request.prompt.has_replies:
                 return [Choice("", FinishReason.CONTEXT, 0, probe.prompt_tokens)]  # the conversation has filled it
             raise too_long
-        return await self._send(request, form, max(1, min(max_tokens, context - probe.prompt_tokens)))
+        return await self._send(request, form, max(1, min(max_tokens, context - probe.prompt_tokens)), test)
 
-    def _adapt(self, form: RequestFormat, rejected: RequestRejected) -> bool:
+    def _adapt(self, prompt: Prompt, form: RequestFormat, rejected: RequestRejected) -> bool:
         """Adapt the request format to a rejection, and return whether there is a new format to try.
 
         A concurrent request may have adapted the format already.
         """
-        if self.format is form:
-            self.format = without_rejected(form, rejected, self._settings, self._chosen) or form
+        # Once the format has worked, an error that names one of its fields is more likely about the conversation.
+        is_proven = prompt.has_replies and self.has_answered and not rejected_settings(form, rejected)
+        if self.format is form and not is_proven:
+            adapted = without_rejected(form, rejected, self._settings, self._chosen, has_replies=prompt.has_replies)
+            self.format = adapted or form
             if "thinking" in self.format.dropped - form.dropped:
                 self.checks.switch_refusal = rejected.message
         return self.format is not form
@@ -198,10 +276,11 @@ class Asker:
             raise self.refusal from rejected
         return self.has_answered, why
 
-    async def _learn(self, form: RequestFormat, choice: Choice) -> None:
+    async def _learn(self, prompt: Prompt, form: RequestFormat, choice: Choice) -> None:
         if choice.finish is FinishReason.CONTEXT:
             return
         self.has_answered = True
+        self._accepted_echo |= form.echo.sent_fields(prompt)
         self._throttle.note_answer()
         if form.thinking is not ThinkingField.PLAIN and "thinking" not in form.dropped:
             self.checks.trust_switch()  # the server asked for this format, and Anthropic hides the thinking
@@ -249,7 +328,27 @@ class Asker:
             tool_calls=choice.tool_calls,
             broken_call=choice.broken_call,
             echo=choice.echo,
+            cache_write_tokens=choice.cache_write_tokens,
         )
+
+
+def _reader(request: Request, form: RequestFormat, max_tokens: int) -> ReplyReader:
+    return ReplyReader(
+        request.count,
+        max_tokens,
+        is_chat=form.style is PromptStyle.CHAT,
+        is_ollama=form.model.kind is OLLAMA,
+        has_tools=bool(request.prompt.tools),
+    )
+
+
+def _meaning_of(refused: Refused, prompt: Prompt) -> Choice | None:
+    """The answer that a refusal stands for, if its kind is known."""
+    if isinstance(refused.last, EmptyAnswer):
+        return Choice("", FinishReason.STOP)
+    if isinstance(refused.last, RequestRejected) and refused.last.is_about_context and prompt.has_replies:
+        return Choice("", FinishReason.CONTEXT, 0)
+    return None
 
 
 def _stopped_in_thinking(choice: Choice) -> bool:

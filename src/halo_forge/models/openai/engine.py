@@ -15,6 +15,7 @@ model, so every model is treated as one unless the server reports that it has no
 
 from __future__ import annotations
 
+import os
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import closing
@@ -33,6 +34,7 @@ from halo_forge.models.openai import servers
 from halo_forge.models.openai.address import Address
 from halo_forge.models.openai.asking import Asker
 from halo_forge.models.openai.http import RetryPolicy, ServerClient
+from halo_forge.models.openai.kinds import OLLAMA, OTHER, Api, ServedModel
 from halo_forge.models.openai.request_format import RequestFormat
 from halo_forge.models.prompting import style_of
 from halo_forge.models.request_pool import AsyncRequestPool, EventLoopThread
@@ -81,16 +83,18 @@ class OpenAIEngine:
         find = partial(servers.find_served_model, address=address, style=style, dry_run=dry_run)
         model = _ask_with_short_retries(address, key, find)
         self.settings = servers.accepted_settings(settings, style, model)
-        form = RequestFormat.of(model, style)
+        form = _first_format(model, style, address, settings)
         form.chosen(self.settings)  # raises for settings that the server is known to ignore
         self._has_others = has_others
         self._concurrency = model.kind.concurrency if concurrency is None else concurrency
+        self._lanes = _lanes(model, address) if concurrency is None else concurrency
+        self._is_hosted = model.kind is OTHER and not address.is_local and key is not None
         self._client = ServerClient(address, key, retry)
         self._asker = Asker(self._client, form, self.settings, chosen or {}, self._concurrency)
         self.info = ModelInfo(
             # llama-server names a model by its path
             name=PurePath(model.name).stem if model.name.endswith(".gguf") else model.name,
-            source=f"{address.base}#{model.name}",
+            source=f"{address.base}{'' if address.api is None else address.api.value}#{model.name}",
             engine="openai",
             engine_version=f"httpx {httpx.__version__}, server: {model.kind.name}",
             deterministic=False,
@@ -116,9 +120,14 @@ class OpenAIEngine:
 
     @property
     def capabilities(self) -> Capabilities:
-        asker, advice = self._asker, self._asker.format.model.kind.tool_advice
-        later = asker.needs_context
-        return Capabilities(self._concurrency, asker.checks.context, advice, polls=True, tells_context_later=later)
+        return Capabilities(
+            lanes=self._lanes,
+            context=self._asker.checks.context,
+            tool_advice=self._asker.format.model.kind.tool_advice,
+            polls=True,
+            tells_context_later=self._asker.needs_context,
+            is_hosted=self._is_hosted,
+        )
 
     def _group_size(self, prompt: Prompt) -> int:
         settings = self.settings.of(prompt)
@@ -171,6 +180,24 @@ class OpenAIEngine:
             f"the server at {self._client.base} gave no answer for {len(failed)} samples in a row, the last of problem "
             f"'{last.prompt_id}': {last.error}"
         )
+
+
+def _first_format(
+    model: ServedModel, style: PromptStyle, address: Address, settings: SamplingSettings
+) -> RequestFormat:
+    if address.api is None and model.is_anthropic and settings.reuses_prompts:
+        # Anthropic's chat completions have no prompt cache, and return no thinking that could be sent back.
+        return replace(RequestFormat.of(model, style, Api.MESSAGES), may_fall_back=True)
+    return RequestFormat.of(model, style, address.api)
+
+
+def _lanes(model: ServedModel, address: Address) -> int:
+    """How many conversations can run side by side without driving each other out of the server's cache."""
+    if model.kind is not OLLAMA:
+        return min(model.kind.concurrency, model.slots or model.kind.concurrency)
+    # Ollama has one slot unless this variable gives it more, and its API does not say how many it has.
+    slots = os.environ.get("OLLAMA_NUM_PARALLEL", "") if address.is_local else ""
+    return max(1, int(slots)) if slots.isascii() and slots.isdecimal() else 1
 
 
 def default_sampling(address: Address, key: str | None) -> dict[str, float] | None:

@@ -1,6 +1,7 @@
 """Classify a server's errors as rejections, temporary errors or failures of the model. Nothing is retried here.
 
-Limits: there is no common form for errors, so most kinds are told apart by the words in the server's message.
+Limits: there is no common form for errors, so most kinds are told apart by the words in the server's message. An error
+in unknown words is left to `halo_forge.models.openai.refusals`, which tests the server instead.
 """
 
 from __future__ import annotations
@@ -26,17 +27,35 @@ _CONTEXT = re.compile(
     r"context_length_exceeded|exceed_context_size|context (length|size|window)|prompt is too long|reduce the length"
     r"|max_model_len|maximum model length|kv cache is full|space in the kv cache"
     r"|input token count .{0,20}exceeds|`inputs` must have less than|input is too long|range of input length"
+    r"|prompt too long|prompt exceeds max|exceeded model token limit|exceeds? context limit|request_too_large"
+    r"|maximum (allowed )?(input|prompt) (length|tokens)|exceeds the maximum allowed length"
+    r"|prompt token count .{0,20}exceeds|input tokens exceed"
 )
-_NAMES_A_LENGTH = re.compile(r"prompt|input|messages|context_length_exceeded|\d\d")
+_NAMES_A_LENGTH = re.compile(r"prompt|input|messages|context_length_exceeded|request_too_large|\d\d")
 _CONTEXT_LENGTH = re.compile(r"(?:max_model_len=(?:max_total_tokens=)?|maximum context length is )(\d+)")
 _POLICY = re.compile(
     r"invalid_prompt|flagged|moderation|content.policy|usage polic|data_?inspection|content exists risk"
 )
-# A model's tool call that llama.cpp, Ollama or Groq could not parse.
+# A model's tool call that the server could not parse.
 _BROKEN_CALL = re.compile(
     r"failed to parse (tool call|input at pos)|does not match the expected \S+ format|error parsing tool call"
     r"|invalid diff: now finding less tool calls|tool_use_failed|failed to call a function"
+    r"|tool call validation failed|output_parse_failed"  # Groq
+    r"|xml syntax error|expected element type|failed to parse (xml|json|arguments|function call):"  # Ollama
+    r"|(invalid|incomplete \w+) tool call:|mismatched arg_key|tool '[^']*' not found|empty function name"
+    r"|harmonyerror|tokens remaining in message header|while expecting start token"  # gpt-oss in vLLM and SGLang
 )
+_SERVER_FAULT = re.compile(
+    r"while running the model|unexpectedly stopped|has terminated|crashed|segmentation fault|out.?of.?memory"  # a crash
+    r"|cuda error|engine.?(dead|core)|compute error"
+    r"|unavailable|bad gateway|gateway time|timed out|no healthy upstream"  # down
+    r"|connection (refused|reset|closed|error)|network.error|shutting down|loading model"
+    r"|overloaded|\bbusy\b|at capacity|over capacity|rate.?limit|too many requests|throttl"  # too much work
+    r"|resource.?exhausted|insufficient.system"
+    r"|\bcredits?\b|quota|\bbalance\b|billing"  # no money
+)
+# HTTP statuses that say by themselves that the request is not at fault: the key, the account, time, or load.
+_OF_THE_SERVER = frozenset({401, 402, 408, 429, 504, 524, 529})
 _ONLY_RESPONSES = re.compile(r"v1/responses|responses api|not a chat model|operation (does not work|is unsupported)")
 
 
@@ -103,6 +122,11 @@ class RequestRejected(Exception):
         return self.status in (400, 500, 502) and reports_broken_call(self._searched_text)
 
     @property
+    def may_be_refusal(self) -> bool:
+        """Whether this request may be the cause. It is not if the server has crashed, or is down, busy or unpaid."""
+        return self.status not in _OF_THE_SERVER and not reports_server_fault(self._searched_text)
+
+    @property
     def asks_for_responses_api(self) -> bool:
         """Whether the error suggests that the model is only available through the Responses API (``/responses``)."""
         return self.status in (400, 404) and _ONLY_RESPONSES.search(self._searched_text) is not None
@@ -114,16 +138,24 @@ class TransientError(Exception):
     Attributes:
         busy: whether the server is working but overloaded.
         retry_after_s: how long the server asks to wait before the next attempt.
+        may_be_refusal: whether the server stated the error itself, and this request may be its cause.
     """
 
-    def __init__(self, message: str, *, busy: bool = False, retry_after_s: float = 0.0) -> None:
+    def __init__(
+        self, message: str, *, busy: bool = False, retry_after_s: float = 0.0, may_be_refusal: bool = False
+    ) -> None:
         super().__init__(message)
+        self.may_be_refusal = may_be_refusal
         self.busy = busy
         self.retry_after_s = retry_after_s
 
 
 class AnswerFailed(TransientError):
     """The server accepted the request, but did not return a complete answer. Each retry may cost tokens."""
+
+
+class EmptyAnswer(AnswerFailed):
+    """The server ended the answer in the usual way, but it has neither a text nor a token."""
 
 
 class NoAnswer(EngineError):
@@ -150,6 +182,11 @@ def reports_broken_call(message: str) -> bool:
     return _BROKEN_CALL.search(message.lower()) is not None
 
 
+def reports_server_fault(message: str) -> bool:
+    """Whether a server's error message says that it has crashed, or is down, overloaded or out of credit."""
+    return _SERVER_FAULT.search(message.lower()) is not None
+
+
 def failure(response: httpx.Response, content: JSONObject | None, key: str | None) -> Exception:
     """Build the exception for a server's error response. Its message is one line, without the API key.
 
@@ -171,7 +208,8 @@ def failure(response: httpx.Response, content: JSONObject | None, key: str | Non
         return rejected
     busy = status == httpx.codes.TOO_MANY_REQUESTS
     kind = AnswerFailed if response.is_success and not busy else TransientError
-    return kind(message, busy=busy, retry_after_s=_retry_after(response.headers.get("retry-after", "")))
+    pause_s = _retry_after(response.headers.get("retry-after", ""))
+    return kind(message, busy=busy, retry_after_s=pause_s, may_be_refusal=rejected.may_be_refusal and not pause_s)
 
 
 def without_key(text: str, key: str | None) -> str:

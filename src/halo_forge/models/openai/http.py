@@ -19,9 +19,10 @@ import math
 import random
 import ssl
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 from typing import Protocol, TypeVar
+from urllib.parse import urlsplit
 
 import httpx
 
@@ -37,6 +38,7 @@ from halo_forge.models.openai.failures import (
     reports_loop,
     without_key,
 )
+from halo_forge.models.openai.kinds import ANTHROPIC_HOST
 from halo_forge.types import JSONObject
 
 T = TypeVar("T")
@@ -104,6 +106,7 @@ class ServerClient:
     def __init__(self, address: Address, key: str | None, retry: RetryPolicy) -> None:
         self.base = address.base
         self.root = address.base.removesuffix("/v1")  # the base URL of a server's native API
+        self.host = urlsplit(address.base).hostname
         self.retry = retry
         self._last_answer = self._last_event = time.monotonic()
         self._streams = 0  # answers that are arriving
@@ -123,13 +126,15 @@ class ServerClient:
         reader: Callable[[], Reader[T]],
         *,
         as_anthropic: bool = False,
+        on_failure: Callable[[TransientError], Awaitable[None]] | None = None,
     ) -> T:
         """Send a request, with retries, and return the reply as parsed by a new `reader`.
 
         Args:
             body: sent by POST; ``None`` sends a GET request.
             about: describes the request in error messages.
-            as_anthropic: send the key in the header of Anthropic's native API, which serves its list of models.
+            as_anthropic: send the key in the header of Anthropic's native API.
+            on_failure: is told of each failed attempt that may be repeated, and may raise an exception to end them.
 
         Raises:
             RequestRejected: the server rejected the request.
@@ -145,6 +150,8 @@ class ServerClient:
             try:
                 answer = await self._send(url, body, self._headers(as_anthropic=as_anthropic), reader())
             except TransientError as error:
+                if on_failure is not None:
+                    await on_failure(error)
                 now = time.monotonic()
                 first_failure = now if first_failure is None else first_failure
                 failures += 1
@@ -170,6 +177,12 @@ class ServerClient:
                 self._last_answer = self._last_event = time.monotonic()
                 return answer
 
+    async def request_once(self, url: str, body: JSONObject, reader: Reader[T], *, as_anthropic: bool = False) -> T:
+        """Like `request`, but with one attempt. Raises `RequestRejected` or `TransientError`."""
+        answer = await self._send(url, body, self._headers(as_anthropic=as_anthropic), reader)
+        self._last_answer = self._last_event = time.monotonic()
+        return answer
+
     async def get(self, url: str, about: str, *, as_anthropic: bool = False) -> JSONObject:
         """Send a GET request, with retries, and return the JSON object of the reply. See `request`."""
         return await self.request(url, None, about, _ObjectReader, as_anthropic=as_anthropic)
@@ -186,9 +199,11 @@ class ServerClient:
             await self._idle.pop().aclose()
 
     def _headers(self, *, as_anthropic: bool = False) -> dict[str, str]:
-        if as_anthropic:
-            return {"anthropic-version": _ANTHROPIC_VERSION, "x-api-key": self._key or ""}
-        return {} if self._key is None else {"Authorization": f"Bearer {self._key}"}
+        bearer = {} if self._key is None else {"Authorization": f"Bearer {self._key}"}
+        if not as_anthropic:
+            return bearer
+        anthropics = {"anthropic-version": _ANTHROPIC_VERSION, "x-api-key": self._key or ""}
+        return anthropics if self.host == ANTHROPIC_HOST else anthropics | bearer  # a gateway may read only the latter
 
     async def _send(self, url: str, body: JSONObject | None, headers: dict[str, str], reader: Reader[T]) -> T:
         """Send a request once, without retries, and parse the reply with `reader`."""

@@ -6,6 +6,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 
+ANTHROPIC_HOST = "api.anthropic.com"
+FEW_TOKENS = 16  # some models refuse a lower limit
+
 
 class Api(Enum):
     """An endpoint that generates text. The value is its URL path."""
@@ -13,6 +16,7 @@ class Api(Enum):
     CHAT = "/chat/completions"
     COMPLETIONS = "/completions"
     RESPONSES = "/responses"
+    MESSAGES = "/messages"  # Anthropic's
     # At /v1, Ollama puts a completion's prompt into the chat template, and cuts what does not fit its context.
     OLLAMA_CHAT = "/api/chat"
     OLLAMA_GENERATE = "/api/generate"
@@ -96,3 +100,5 @@ class ServedModel:
     has_ollama_api: bool = False  # false behind a proxy that passes on only ``/v1``
     chat_template: str | None = None  # if the server shows it
     is_anthropic: bool = False  # whether the server is Anthropic's own
+    is_openrouter: bool = False
+    slots: int | None = None  # how many conversations the server keeps in its cache, if it says so

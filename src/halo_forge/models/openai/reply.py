@@ -1,4 +1,4 @@
-"""Read a server's reply, streamed or whole: chat completions, completions, the Responses API, and Ollama's own.
+"""Read a server's reply, streamed or whole: chat completions, completions, Responses, Messages, and Ollama's own.
 
 A reply that does not hold the model's whole answer raises `AnswerFailed`, whatever its HTTP status. A model's reasoning
 is kept apart from its answer, and counted in its tokens. If there is nothing but reasoning, the text is the reasoning
@@ -15,11 +15,23 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from halo_forge.models.messages import ToolCall
-from halo_forge.models.openai.failures import AnswerFailed, count_in, one_line, reports_loop
+from halo_forge.models.openai.failures import (
+    AnswerFailed,
+    EmptyAnswer,
+    count_in,
+    one_line,
+    reports_loop,
+    reports_server_fault,
+)
 from halo_forge.models.openai.tool_calls import UNPARSED_CALL, CallReader
+from halo_forge.models.wire import anthropic, responses
+from halo_forge.models.wire.chat import EchoReader
 from halo_forge.thinking import THINK, thinks
 from halo_forge.types import FinishReason, JSONObject
 
+# The finish reasons which say that the model tried to call a tool.
+_BROKEN_CALLS = ("malformed_function_call", "function_call_filter", "unexpected_tool_call", "schema_enforcement_failed")
+_OF_CALLS = ("tool_calls", "tool_use", "function_call", *_BROKEN_CALLS)
 # Servers invent their own finish reasons for failures, so any reason that is not listed here counts as a failure.
 _FINISH_REASONS = {
     word: reason
@@ -28,14 +40,13 @@ _FINISH_REASONS = {
         FinishReason.LENGTH: "length max_tokens max_output_tokens model_length model_context_window_exceeded",
         FinishReason.FILTERED: "content_filter content_filtered safety recitation refusal sensitive blocklist spii "
         "prohibited_content guardrail_intervened",
-        FinishReason.UNKNOWN: "tool_calls tool_use function_call malformed_function_call function_call_filter "
-        "repetition",
+        FinishReason.UNKNOWN: " ".join((*_OF_CALLS, "repetition")),
     }.items()
     for word in names.split()
 }
-_OF_CALLS = ("tool_calls", "tool_use", "function_call", "malformed_function_call")  # finish reasons
 _END_OF_CONTEXT = ("model_length", "model_context_window_exceeded")  # Mistral, Anthropic
 _NATIVE_FAILURE = re.compile("error|abort|cancel|timeout|insufficient", re.IGNORECASE)
+_INTERRUPTED = re.compile("abort|cancel|timeout")  # by the server, for reasons of its own
 # A server may have the same reasoning in several of these.
 _REASONING_FIELDS = (
     "reasoning_content",
@@ -70,6 +81,7 @@ class Choice:
     tool_calls: tuple[ToolCall, ...] = ()
     broken_call: str | None = None
     echo: JSONObject | None = None
+    cache_write_tokens: int | None = None
 
 
 @dataclass(slots=True)
@@ -81,6 +93,8 @@ class _Pieces:
     token_ids: list[int] | None = None
     reason: str | None = None
     calls: CallReader = field(default_factory=CallReader)
+    chat_echo: EchoReader = field(default_factory=EchoReader)
+    other_echo: JSONObject | None = None  # of an API that has a form of its own
 
     def add(self, message: dict[str, Any]) -> None:
         thoughts, text = _split_content(message.get("content") or message.get("text") or message.get("refusal"))
@@ -88,6 +102,7 @@ class _Pieces:
             if not thoughts and name in message:
                 thoughts = "".join(_split_content(message[name]))
         self.calls.add(message)
+        self.chat_echo.add(message)
         self.text.append(text)
         self.reasoning.append(thoughts)
 
@@ -117,9 +132,17 @@ class ReplyReader:
         self._usage: dict[str, Any] = {}
         self._model: object = None
         self._provider: object = None
+        self._message: anthropic.MessageReader | None = None
+        self._items: list[JSONObject] = []  # of the Responses API, as they were streamed
 
     def feed(self, event: JSONObject) -> None:
         """Parse one JSON object from the server: the next event of a streamed reply, or a whole unstreamed reply."""
+        if event.get("type") in anthropic.EVENTS and "choices" not in event:
+            self._message = self._message or anthropic.MessageReader()
+            self._message.add(event)
+            return
+        if event.get("type") == "response.output_item.done":
+            self._items.append(_object(event.get("item")))
         if event.get("type") in ("response.completed", "response.incomplete", "response.failed"):
             event = _object(event.get("response"))  # it repeats all that came before
         self._model = event.get("model") or self._model
@@ -138,6 +161,8 @@ class ReplyReader:
 
     def finish(self, *, streamed: bool) -> list[Choice]:
         """The answers in the order of their index, once the whole reply has been fed."""
+        if self._message is not None:
+            self._add_message(self._message)
         choices = [pieces for _, pieces in sorted(self._choices.items())]
         if not choices and _tokens(self._usage)[1]:
             choices = [_Pieces() for _ in range(self._count)]  # Gemini, if the model only thought
@@ -159,17 +184,30 @@ class ReplyReader:
         if reason := choice.get("finish_reason"):
             pieces.reason = str(reason)
             native = str(choice.get("native_finish_reason"))  # OpenRouter maps some of a provider's failures to "stop"
-            if _NATIVE_FAILURE.search(native):
+            if _NATIVE_FAILURE.search(native) or native.lower() in _BROKEN_CALLS:
                 pieces.reason = native
 
     def _add_response(self, response: JSONObject) -> None:
         pieces = self._choices[0]
-        for item in map(_object, response["output"] if isinstance(response["output"], list) else ()):
+        listed = response["output"] if isinstance(response["output"], list) else ()
+        items = [_object(item) for item in listed] or self._items  # some gateways do not repeat them at the end
+        pieces.other_echo = responses.echo_of(items)
+        for item in items:
             if item.get("type") == "reasoning":
                 pieces.add({"reasoning": item.get("content") or item.get("summary")})
             else:
                 pieces.add(item)
         pieces.reason = _object(response.get("incomplete_details")).get("reason") or response.get("status")
+
+    def _add_message(self, message: anthropic.MessageReader) -> None:
+        pieces = self._choices[0]
+        pieces.reason = pieces.reason or message.stop_reason
+        if pieces.reason is None:
+            raise AnswerFailed("the stream ended before the answer did")
+        pieces.add(message.message())
+        pieces.other_echo = message.echo()
+        self._model = message.model
+        self._usage = message.usage()
 
     def _add_ollama(self, event: JSONObject) -> None:
         pieces = self._choices[0]
@@ -181,10 +219,11 @@ class ReplyReader:
 
     def _choice(self, pieces: _Pieces) -> Choice:
         finish = FinishReason.UNKNOWN
+        word = str(pieces.reason).lower().partition(":")[0]  # Gemini has "content_filter: RECITATION"
         if pieces.reason is not None:
-            word = str(pieces.reason).lower().partition(":")[0]  # Gemini has "content_filter: RECITATION"
             if word not in _FINISH_REASONS:
-                raise AnswerFailed(f"it gave the answer up (finish reason {_name(str(pieces.reason))})")
+                why = f"it gave the answer up (finish reason {_name(str(pieces.reason))})"
+                raise AnswerFailed(why, may_be_refusal=not (reports_server_fault(word) or _INTERRUPTED.search(word)))
             finish = _FINISH_REASONS[word]
         prompt_tokens, n_tokens, think_tokens = _tokens(self._usage)
         ids = None if pieces.token_ids is None else tuple(pieces.token_ids)
@@ -194,8 +233,9 @@ class ReplyReader:
         text, reasoning = "".join(pieces.text), "".join(pieces.reasoning)
         reasoning = reasoning if reasoning.strip() else ""  # templates write empty thinking if it is switched off
         calls, broken_call = pieces.calls.finish()
-        if not pieces.calls and str(pieces.reason).lower() in _OF_CALLS:
+        if not pieces.calls and word in _OF_CALLS:
             broken_call = UNPARSED_CALL
+        echo = pieces.other_echo or pieces.chat_echo.finish(text, reasoning)
         has_call = bool(calls or broken_call)
         if pieces.reason is None and self._is_chat and not calls:
             finish = self._unstated_finish(text, n_tokens, has_thought=bool(reasoning or think_tokens))
@@ -204,7 +244,7 @@ class ReplyReader:
             is_lost = self._is_chat and finish is not FinishReason.LENGTH
             is_lost = is_lost or (not text and (n_tokens == 0 or finish is FinishReason.UNKNOWN))
             if is_lost and not (reasoning or n_tokens or pieces.reason == _LOOPED):
-                raise AnswerFailed("the answer is empty, and no token was generated")
+                raise EmptyAnswer("the answer is empty, and no token was generated", may_be_refusal=True)
             if reasoning or think_tokens or (finish is FinishReason.LENGTH and self._is_chat and not text):
                 text = f"{THINK.start}\n{reasoning}"  # the model only thought, and the server may hide the thinking
                 reasoning, think_tokens = "", n_tokens
@@ -212,10 +252,12 @@ class ReplyReader:
         model, provider = _name(self._model), _name(self._provider)
         is_full = pieces.reason in _END_OF_CONTEXT
         choice = Choice(text, finish, n_tokens, prompt_tokens, ids, think_tokens, kept, model, provider, is_full)
-        choice = replace(choice, cached_tokens=_cached_tokens(self._usage))
+        choice = replace(
+            choice, cached_tokens=_cached_tokens(self._usage), cache_write_tokens=_written_tokens(self._usage)
+        )
         if not self._has_tools:
             return choice
-        return replace(choice, tool_calls=calls, broken_call=broken_call, echo=pieces.calls.echo or None)
+        return replace(choice, tool_calls=calls, broken_call=broken_call, echo=echo or None)
 
     def _unstated_finish(self, text: str, n_tokens: int | None, *, has_thought: bool) -> FinishReason:
         """Infer the finish reason of a chat answer for which the server gave none.
@@ -257,6 +299,12 @@ def _cached_tokens(usage: dict[str, Any]) -> int | None:
     """The prompt tokens that came from a cache, as OpenAI, DeepSeek or Anthropic report them."""
     cached = count_in(usage.get("prompt_tokens_details") or usage.get("input_tokens_details"), "cached_tokens")
     return count_in(usage, "prompt_cache_hit_tokens", "cache_read_input_tokens") if cached is None else cached
+
+
+def _written_tokens(usage: dict[str, Any]) -> int | None:
+    """The prompt tokens that were written to a cache, as OpenRouter or Anthropic report them; ``None`` for none."""
+    details = usage.get("prompt_tokens_details") or usage.get("input_tokens_details")
+    return count_in(details, "cache_write_tokens") or count_in(usage, "cache_creation_input_tokens") or None
 
 
 def _split_content(content: object) -> tuple[str, str]:

@@ -13,15 +13,19 @@ from dataclasses import dataclass, field, replace
 from halo_forge.models import prompting
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt, Request
-from halo_forge.models.openai.failures import RequestRejected
-from halo_forge.models.openai.kinds import OLLAMA, Api, ServedModel
+from halo_forge.models.openai.echo import EchoRules
+from halo_forge.models.openai.failures import RequestRejected, count_in
+from halo_forge.models.openai.kinds import FEW_TOKENS, OLLAMA, Api, ServedModel
 from halo_forge.models.openai.sampling_fields import ThinkingField, chosen_fields, optional_fields
+from halo_forge.models.wire import anthropic, chat, responses
 from halo_forge.types import JSONObject, PromptStyle
 
 _FEW_STOPS = 4  # the original interface accepts no more
 _UNSUPPORTED = ("not support", "unsupported", "instead", "extra", "unrecognized", "unknown", "not permitted")
 _SETTINGS = ("top_p", "temperature", "seed", "max_tokens")  # in the order in which they are dropped
 _OTHER_NAMES = {"max_tokens": "max_completion_tokens", "seed": "random_seed"}  # OpenAI's and Mistral's
+_LIMIT_NAMES = {Api.RESPONSES: "max_output_tokens"}
+_NO_SUCH_API = (404, 405)
 # A refusal of another setting, such as "`temperature` may only be set to 1 when thinking is enabled".
 _BECAUSE_OF_THINKING = re.compile(r"when (extended )?thinking|greater than .?thinking")
 _STREAMING = {"stream": True, "stream_options": {"include_usage": True}}
@@ -40,15 +44,21 @@ class RequestFormat:
     stops: int | None = None  # how many stop sequences the server accepts; `None` means any number
     thinks: bool = False  # whether the model was seen to think, so that a server's stop would cut its thinking
     thinking: ThinkingField = ThinkingField.PLAIN
+    echo: EchoRules = field(default_factory=EchoRules)
+    may_fall_back: bool = False  # whether chat completions are used if the server does not have `api`
 
     @classmethod
-    def of(cls, model: ServedModel, style: PromptStyle) -> RequestFormat:
-        """The request format to try first for this model and prompt style."""
-        if style is PromptStyle.CHAT:
-            form = cls(Api.OLLAMA_CHAT if model.has_ollama_api else Api.CHAT, model)
-        else:
-            form = cls(Api.OLLAMA_GENERATE if model.kind is OLLAMA else Api.COMPLETIONS, model)
-        return replace(form, names={**form.names, "max_tokens": "num_predict"}) if form.api.is_ollamas else form
+    def of(cls, model: ServedModel, style: PromptStyle, api: Api | None = None) -> RequestFormat:
+        """The request format to try first for this model and prompt style. A chat uses `api` if that is given."""
+        if style is not PromptStyle.CHAT:
+            api = Api.OLLAMA_GENERATE if model.kind is OLLAMA else Api.COMPLETIONS
+        elif api is None:
+            api = Api.OLLAMA_CHAT if model.has_ollama_api else Api.CHAT
+        names = {setting: setting for setting in _SETTINGS}
+        if api in (Api.RESPONSES, Api.MESSAGES):
+            del names["seed"]
+        names["max_tokens"] = "num_predict" if api.is_ollamas else _LIMIT_NAMES.get(api, "max_tokens")
+        return cls(api, model, names=names)
 
     @property
     def style(self) -> PromptStyle:
@@ -59,6 +69,11 @@ class RequestFormat:
         """The sampling settings that the server refuses."""
         refused = tuple(setting for setting in _SETTINGS if setting not in self.names)
         return (*refused, "stop") if self.stops == 0 else refused
+
+    @property
+    def fewest_tokens(self) -> int:
+        """The lowest token limit that the API takes."""
+        return FEW_TOKENS if self.api is Api.RESPONSES else 1
 
     def sent_stops(self, prompt: Prompt) -> tuple[str, ...]:
         """The stop sequences to send to the server. None are sent if the model may think.
@@ -71,8 +86,9 @@ class RequestFormat:
     def optional(self, settings: SamplingSettings) -> JSONObject:
         """The fields that are left out if the server refuses them."""
         fields = optional_fields(self.model, self.api, settings, self.thinking)
-        if not self.api.is_ollamas:  # Ollama's endpoints stream by default
-            fields |= {"stream": True} if self.api is Api.RESPONSES else _STREAMING
+        # Ollama's own endpoints stream by default. In the streams of its others, the error for a broken call is lost.
+        if not self.api.is_ollamas and not (self.model.kind is OLLAMA and settings.offers_tools):
+            fields |= {"stream": True} if self.api in (Api.RESPONSES, Api.MESSAGES) else _STREAMING
         dropped = self.dropped | ({"stream_options"} if "stream" in self.dropped else set())
         return {name: value for name, value in fields.items() if name not in dropped}
 
@@ -96,12 +112,15 @@ def request_body(request: Request, settings: SamplingSettings, form: RequestForm
         form.names[name]: values[name] for name in values if name in form.names and name not in left
     }
     if stops := form.sent_stops(prompt):
-        sampling["stop"] = list(stops)
+        sampling["stop_sequences" if form.api is Api.MESSAGES else "stop"] = list(stops)
     if request.count > 1:
         sampling["n"] = request.count
     if form.api.is_ollamas:
         sampling = {"options": sampling, "truncate": False, "shift": False}
     body = {"model": form.model.name, **sampling, **form.optional(settings), **_prompt_fields(prompt, form)}
+    is_shortened = max_tokens < settings.max_total_tokens
+    if is_shortened and (count_in(body.get("thinking"), "budget_tokens") or 0) >= max_tokens:
+        del body["thinking"]  # Anthropic would refuse the budget, and not say whether the prompt fits
     for fields in form.chosen(settings).values():
         body = _merged(body, fields)
     if body.get("stream") is not True:
@@ -113,29 +132,14 @@ def _prompt_fields(prompt: Prompt, form: RequestFormat) -> JSONObject:
     if form.style is PromptStyle.COMPLETION:
         raw = {"raw": True} if form.api.is_ollamas else {}
         return {"prompt": prompt.text, **raw}
+    prompt = form.echo.applied_to(prompt)
     if form.api is Api.RESPONSES:
-        return _responses_fields(prompt)
-    messages = prompt.message_dicts(encode_arguments=not form.api.is_ollamas)
+        return responses.request_fields(prompt)
+    if form.api is Api.MESSAGES:
+        return anthropic.request_fields(prompt)
+    fields = chat.request_fields(prompt, is_ollamas=form.api.is_ollamas, fills_reasoning=form.echo.fills_reasoning)
     continuing = form.model.kind.continuing if prompt.answer_start else None
-    return {"messages": messages, **prompt.tool_fields(), **(continuing or {})}
-
-
-def _responses_fields(prompt: Prompt) -> JSONObject:
-    """The prompt for the Responses API, in which a tool call and its result are items of their own."""
-    items: list[JSONObject] = []
-    for message in prompt.messages:
-        if message.role == "tool":
-            items.append({"type": "function_call_output", "call_id": message.tool_call_id, "output": message.content})
-        elif message.content or not message.tool_calls:
-            items.append({"role": message.role, "content": message.content})
-        for call in message.tool_calls:
-            items.append(
-                {"type": "function_call", "call_id": call.id, "name": call.name, "arguments": call.encoded_arguments}
-            )
-    fields: JSONObject = {"input": items, "store": False}
-    if prompt.tools:
-        fields["tools"] = [{"type": "function", **tool.as_dict()["function"]} for tool in prompt.tools]
-    return fields
+    return {**fields, **(continuing or {})}
 
 
 def _merged(body: JSONObject, fields: Mapping[str, object]) -> JSONObject:
@@ -152,22 +156,31 @@ def _merged(body: JSONObject, fields: Mapping[str, object]) -> JSONObject:
 
 
 def without_rejected(
-    form: RequestFormat, rejected: RequestRejected, settings: SamplingSettings, chosen: Container[str]
+    form: RequestFormat,
+    rejected: RequestRejected,
+    settings: SamplingSettings,
+    chosen: Container[str],
+    *,
+    has_replies: bool = False,
 ) -> RequestFormat | None:
     """The format without the part that the server rejected, or ``None`` if that part cannot be left out.
 
     Args:
         chosen: the settings that the user set explicitly, which are never left out.
+        has_replies: whether the model has answered in this conversation before.
     """
     message = rejected.message.lower()
     if form.api is Api.CHAT and rejected.asks_for_responses_api:
-        names = {"top_p": "top_p", "temperature": "temperature", "max_tokens": "max_output_tokens"}
+        other_form = RequestFormat.of(form.model, PromptStyle.CHAT, Api.RESPONSES)
         if "seed" in chosen:  # the Responses API has no seed, and its rejection tells the user so
-            names["seed"] = "seed"
-        return RequestFormat(Api.RESPONSES, form.model, names=names)
+            return replace(other_form, names={**other_form.names, "seed": "seed"})
+        return other_form
+    if form.may_fall_back and rejected.status in _NO_SUCH_API:  # a proxy may pass on only OpenAI's paths
+        return RequestFormat.of(form.model, PromptStyle.CHAT)
     if rejected.status not in (400, 422):
         return None
-    if "chat template" in message and form.api is Api.CHAT and settings.prompt_style is PromptStyle.AUTO:
+    may_be_base_model = settings.prompt_style is PromptStyle.AUTO and not has_replies
+    if "chat template" in message and form.api is Api.CHAT and may_be_base_model:
         # a base model, so no chat request has succeeded and no sample exists yet
         return RequestFormat.of(form.model, prompting.style_of(settings, PromptStyle.COMPLETION))
     if rejected.is_about_context or rejected.is_cut_in_thought or rejected.is_about_policy:

@@ -44,6 +44,10 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
     }
     if settings.reuses_prompts and "cache_prompt" in fields:
         fields["cache_prompt"] = True
+    if settings.reuses_prompts and (api is Api.MESSAGES or model.is_openrouter):
+        fields["cache_control"] = {"type": "ephemeral"}  # Claude's prompts are cached only on request
+    if settings.offers_tools and api is Api.RESPONSES:
+        fields["include"] = ["reasoning.encrypted_content"]
     if kind.think_budget is not None and settings.think_budget is not None:
         fields[kind.think_budget] = settings.think_budget
     if settings.thinking is None or kind.renders_template or api.is_ollamas:
@@ -51,6 +55,8 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
     # Each service has its own field for thinking, so all are sent. The reply shows whether one of them worked.
     if api is Api.RESPONSES:
         return fields if settings.thinking else {**fields, "reasoning": {"effort": "none"}}
+    if api is Api.MESSAGES:
+        return {**fields, "thinking": thinking.value_for(settings) if settings.thinking else {"type": "disabled"}}
     fields["chat_template_kwargs"] = settings.template_arguments
     if not settings.thinking:
         return {**fields, "thinking": {"type": "disabled"}, "reasoning_effort": "none"}
@@ -86,6 +92,10 @@ def _sampler_fields(model: ServedModel, api: Api, name: str, value: float) -> JS
             f"Ollama ignores --{name.replace('_', '-')} at /v1, and its own interface (/api) cannot be reached; "
             "leave it out, or give the address of Ollama itself"
         )
+    if api is Api.MESSAGES and name != "top_k":
+        raise ModelError(
+            f"the Messages API has no --{name.replace('_', '-')}; leave it out, or end the address in {Api.CHAT.value}"
+        )
     if model.kind is not LLAMACPP and not api.is_ollamas:
         return {name: value}
     fields: JSONObject = {_LLAMACPP_NAMES.get(name, name): value}
@@ -97,6 +107,8 @@ def _sampler_fields(model: ServedModel, api: Api, name: str, value: float) -> JS
 def _effort_fields(model: ServedModel, api: Api, effort: str) -> JSONObject:
     if model.chat_template is not None and "reasoning_effort" not in model.chat_template:
         raise ModelError(f"the chat template of {model.name} has no reasoning effort; leave out --reasoning-effort")
+    if api is Api.MESSAGES and not model.kind.renders_template:
+        return {"output_config": {"effort": effort}}
     if model.is_anthropic:
         raise ModelError(
             "Anthropic's OpenAI-compatible API ignores --reasoning-effort; leave it out, and use --thinking and "

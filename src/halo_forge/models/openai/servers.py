@@ -13,14 +13,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any
-from urllib.parse import quote, urlsplit
+from urllib.parse import quote
 
 from halo_forge.errors import EngineError, ModelError, did_you_mean
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.openai.address import API_KEY, Address
 from halo_forge.models.openai.failures import RequestRejected, count_in
 from halo_forge.models.openai.http import ServerClient
-from halo_forge.models.openai.kinds import KINDS, LLAMACPP, OLLAMA, OTHER, Api, ServedModel
+from halo_forge.models.openai.kinds import ANTHROPIC_HOST, FEW_TOKENS, KINDS, LLAMACPP, OLLAMA, OTHER, Api, ServedModel
 from halo_forge.models.openai.reply import ReplyReader
 from halo_forge.types import JSONObject, PromptStyle
 
@@ -30,10 +30,15 @@ _SHOWN_MODELS = 20
 NOT_FOUND = (404, 405, 501)
 _UNAUTHORIZED = (401, 403)
 _NO_VALID_KEY, _PAYMENT_REQUIRED = 401, 402
-FEW_TOKENS = 16  # some models refuse a lower limit
 _ANSWER_ANY_NAME = (LLAMACPP.owned_by, "organization_owner", "koboldcpp")  # the second is LM Studio
-_SERVER_KEYS = ("id", "owned_by", "type", "display_name")  # keys of a listed model that show the kind of server
-_ANTHROPIC_HOST = "api.anthropic.com"
+_SERVER_KEYS = (
+    "id",
+    "owned_by",
+    "type",
+    "display_name",
+    "top_provider",
+)  # keys of a listed model that show the kind of server
+_OPENROUTER_HOST = "openrouter.ai"
 _LLAMACPP_DEFAULTS = {
     "temperature": "temperature",
     "top_p": "top_p",
@@ -139,7 +144,8 @@ async def _described(client: ServerClient, card: Mapping[str, Any], cards: Seque
         kind = OLLAMA if has_ollama_api or name.startswith(("hf.co/", "huggingface.co/")) else kind
     aliases = {name, *(map(str, card["aliases"]) if isinstance(card.get("aliases"), list) else ())}
     aliases |= {other["id"] for other in cards if card.get("root") and other.get("root") == card["root"]}
-    template = (await _props(client, name)).get("chat_template") if kind is LLAMACPP else None
+    props = await _props(client, name) if kind is LLAMACPP else {}
+    template = props.get("chat_template")
     is_anthropics_card = owner is None and card.get("type") == "model" and "display_name" in card
     return ServedModel(
         name,
@@ -149,7 +155,9 @@ async def _described(client: ServerClient, card: Mapping[str, Any], cards: Seque
         answers_any_name=owner in _ANSWER_ANY_NAME,
         has_ollama_api=has_ollama_api,
         chat_template=template if isinstance(template, str) else None,
-        is_anthropic=is_anthropics_card or urlsplit(client.base).hostname == _ANTHROPIC_HOST,
+        is_anthropic=is_anthropics_card or client.host == ANTHROPIC_HOST,
+        is_openrouter="top_provider" in card or f".{client.host}".endswith(f".{_OPENROUTER_HOST}"),
+        slots=count_in(props, "total_slots") or None,
     )
 
 

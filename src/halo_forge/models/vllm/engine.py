@@ -30,12 +30,12 @@ from typing import Any
 import torch
 
 from halo_forge import thinking
-from halo_forge.errors import EngineError, EngineUnfit, ModelError
+from halo_forge.errors import EngineError, EngineUnfit, ModelError, TemplateRefused
 from halo_forge.models.base import OFF, Capabilities, SamplingSettings, split_requests
 from halo_forge.models.directories import ADAPTER_FILE, Checkpoint, resolve
 from halo_forge.models.hub import fetch
 from halo_forge.models.messages import Prompt, Reply, Request
-from halo_forge.models.prompting import max_sequence_length, truncate_at_stop
+from halo_forge.models.prompting import max_sequence_length, refused_by_template, truncate_at_stop
 from halo_forge.models.request_pool import POLL_S, RequestPool
 from halo_forge.models.transformers.load import (
     choose_device,
@@ -186,7 +186,12 @@ class _VllmRequestPool(RequestPool):
 
     def _launch(self, request: Request) -> None:
         if self._prompt is None or self._prompt[0] is not request.prompt:
-            self._prompt = request.prompt, self._tokenizer.encode(request.prompt)
+            try:
+                self._prompt = request.prompt, self._tokenizer.encode(request.prompt)
+            except TemplateRefused as error:
+                (refusal,) = refused_by_template(request, error)
+                self._done.put(refusal)
+                return
         prompt = self._prompt[1]
         if len(prompt) >= self._engine.context:
             self._done.put(self._tokenizer.to_reply(request, prompt, (), "", FinishReason.CONTEXT))

@@ -28,10 +28,12 @@ def episode_section(results: Sequence[Result]) -> Section | None:
     return Section("episodes", "Episodes", note=" ".join(notes), table=table, open_table=True) if table else None
 
 
-def episode_fields(episode: Episode) -> JSONObject:
-    """An episode as the page's script reads it."""
+def episode_fields(episode: Episode, refusal: str | None) -> JSONObject:
+    """An episode as the page's script reads it. `refusal` is that of its sample."""
     steps = [_step_fields(step, episode.format) for step in episode.steps]
     ending = None if episode.ending is None else ENDING_MEANINGS[episode.ending]
+    if refusal is not None:
+        ending = f"{ending} ({refusal})"
     return {"system": episode.system, "task": episode.task, "steps": steps, "ending": ending}
 
 

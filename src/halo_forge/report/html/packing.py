@@ -140,7 +140,7 @@ def _answer(answer: StoredAnswer) -> JSONObject:
         "case": verdict.case,
         "stdout": verdict.stdout,
         "feedback": sample.feedback,
-        "episode": sample.episode and episode_fields(sample.episode),
+        "episode": sample.episode and episode_fields(sample.episode, sample.refusal),
         "later": [{**_answer(one), "letter": _LETTERS[one.verdict.outcome]} for one in answer.later] or None,
     }
     return {name: value for name, value in fields.items() if value is not None}

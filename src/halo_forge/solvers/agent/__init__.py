@@ -2,5 +2,5 @@
 
 `config` has the prompts and rules, and `mini` reads them from a file of mini-swe-agent. `replies` turns a reply into a
 step, `loop` plays one episode, and `lanes` plays several side by side on one engine, which `probe` tests first.
-`solver` puts them together.
+`watching` looks for faults of the set-up meanwhile, and `solver` puts them together.
 """

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from jinja2 import Template
 
 DEFAULT_MAX_STEPS = 100
-_NAME = "halo-forge 1"  # a part of a run's identity: raise the number when a prompt or a rule changes
+_NAME = "halo-forge 1"  # a part of a run's identity: raise the number for new prompts or rules, not for corrections
 
 _SYSTEM = """\
 You are a software engineer who works on a project through a Linux shell.
@@ -130,6 +130,11 @@ class AgentConfig:
             "exception_info": "" if result.limit is None else f"The command was stopped: it {result.limit}.",
         }
         return self.render(self.observation_template, **variables, output=output)
+
+
+def template_variables(task: str, steps: int = 0, cost: float = 0.0, seconds: float = 0.0) -> dict[str, object]:
+    """What every template knows of an episode, under the names of mini-swe-agent."""
+    return {"task": task, "n_model_calls": steps, "model_cost": cost, "elapsed_seconds": int(seconds)}
 
 
 def own_config(form: AgentFormat) -> AgentConfig:

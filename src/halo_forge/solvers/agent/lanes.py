@@ -7,13 +7,16 @@ within an episode is not decided here.
 
 from __future__ import annotations
 
+import itertools
 import queue
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import closing
 from functools import partial
 
 from halo_forge.models.base import Engine, GenerationRequest, ModelInfo
 from halo_forge.models.messages import Reply, Request
+from halo_forge.solvers.agent.watching import FIRST_EPISODES, unless_all_refused
 from halo_forge.solvers.exchange import POLL_S, Exchange
 from halo_forge.types import Problem, Sample
 
@@ -27,8 +30,16 @@ _ENGINE_END_S = 2.0
 class Lanes:
     """A `halo_forge.models.base.Sampler` whose samples are episodes. It does not own its engine."""
 
-    def __init__(self, engine: Engine, play: Play, count: int, on_reply: Callable[[Reply], None]) -> None:
-        """Play `count` episodes side by side. `on_reply` is told of every reply, from another thread."""
+    def __init__(
+        self, engine: Engine, play: Play, count: int, on_reply: Callable[[Reply], None], *, is_new_run: bool
+    ) -> None:
+        """Play `count` episodes side by side.
+
+        Args:
+            on_reply: is told of every reply, from another thread.
+            is_new_run: whether the run has no finished episode yet.
+        """
+        self._is_new_run = is_new_run
         self._engine = engine
         self._play = play
         self._count = count
@@ -39,9 +50,14 @@ class Lanes:
         return self._engine.info
 
     def generate(self, requests: Iterable[GenerationRequest], cancel: threading.Event) -> Iterator[Sample]:
+        episodes = ((one.problem, one.first_index + at) for one in requests for at in range(one.count))
+        first = list(itertools.islice(episodes, FIRST_EPISODES if self._is_new_run else 0))
+        with closing(self._played(_Episodes(itertools.chain(first, episodes)), cancel)) as samples:
+            yield from unless_all_refused(samples, [(problem.id, index) for problem, index in first])
+
+    def _played(self, episodes: _Episodes, cancel: threading.Event) -> Generator[Sample, None, None]:
         stop = threading.Event()
         exchange = Exchange(self._engine, stop, self._on_reply)
-        episodes = _Episodes(requests)
         done: queue.SimpleQueue[Sample | BaseException | None] = queue.SimpleQueue()  # `None`: a thread has ended
 
         def play(lane: int) -> None:
@@ -92,9 +108,9 @@ def _started(work: Callable[[], None], report: Callable[[BaseException | None], 
 class _Episodes:
     """The problem and the index of each episode that is still to be played, for several threads to take."""
 
-    def __init__(self, requests: Iterable[GenerationRequest]) -> None:
+    def __init__(self, remaining: Iterator[tuple[Problem, int]]) -> None:
         self._lock = threading.Lock()
-        self._remaining = ((one.problem, one.first_index + at) for one in requests for at in range(one.count))
+        self._remaining = remaining
 
     def take(self) -> tuple[Problem, int] | None:
         with self._lock:

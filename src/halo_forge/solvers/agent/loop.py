@@ -18,19 +18,21 @@ from typing import Protocol
 from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.errors import JudgeError
 from halo_forge.models.base import SamplingSettings, sample_seed
-from halo_forge.models.messages import SEED_SPACE, Prompt, Request
+from halo_forge.models.messages import SEED_SPACE, Prompt, Reply, Request
 from halo_forge.plan import total
-from halo_forge.solvers.agent.config import AgentConfig
+from halo_forge.solvers.agent.config import AgentConfig, template_variables
 from halo_forge.solvers.agent.lanes import Ask
 from halo_forge.solvers.agent.replies import step_of
 from halo_forge.solvers.base import AgentSettings
-from halo_forge.solvers.conversation import BASH, conversation
+from halo_forge.solvers.conversation import BASH, conversation, without_echo
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Anomaly, CommandResult, FinishReason, Problem, Sample, SampleForm
 
 _log = logging.getLogger(__name__)
 
 _CONTEXT_SLACK = 4  # engines may stop this many tokens before the end of their context
+_MESSAGE_TOKENS = 32  # the most that a chat template adds to a message
+_CAN_CONTINUE = (Ending.REFUSED,)  # after these endings, a sample keeps what its server wants back
 
 
 class Shell(Protocol):
@@ -105,6 +107,7 @@ class _Player:
         self._lane = lane
         self._task = agent.workspaces.task(problem)
         self._episode = Episode(agent.config.format, "", "", agent.log.earlier(problem, index))
+        self._refusal: str | None = None
         self.submitted: str | None = None
 
     def play(self, ask: Ask, shell: Shell) -> Ending:
@@ -114,9 +117,12 @@ class _Player:
             reply = ask(self._request())
             if reply.error is not None:
                 raise _Interrupted(reply.error)
-            if reply.finish_reason is FinishReason.CONTEXT:
+            if reply.refusal is not None:
+                self._refusal = reply.refusal
+                return Ending.REFUSED
+            if reply.finish_reason is FinishReason.CONTEXT or self._has_lost_messages(reply):
                 return Ending.CONTEXT_FULL
-            step = step_of(reply, self._config, len(self._episode.steps), self._task)
+            step = step_of(reply, self._config, len(self._episode.steps), self._variables(more_steps=1))
             step = _timed(replace(step, duration_s=0.0), started)
             if reply.finish_reason is FinishReason.FILTERED:
                 self._append(replace(step, calls=(), format_error=None))
@@ -128,7 +134,8 @@ class _Player:
 
     def _start(self, shell: Shell) -> None:
         """Word the first two messages, and bring the workspace to where the stored steps had left it."""
-        config, variables = self._config, {"task": self._task, "cwd": shell.path}
+        config = self._config
+        variables = {**template_variables(self._task), "cwd": shell.path}
         system = self._agent.settings.of(self._problem).system_prompt
         if system is None:
             system = config.render(config.system_template, **variables)
@@ -158,11 +165,37 @@ class _Player:
             return Ending.FORMAT_ERRORS
         if limits.max_steps is not None and len(steps) >= limits.max_steps:
             return Ending.STEP_LIMIT
-        if limits.max_cost is not None and limits.prices is not None:
-            costs = (limits.prices.cost(step.prompt_tokens, step.n_tokens, step.cached_tokens) for step in steps)
-            if sum(filter(None, costs)) >= limits.max_cost:
-                return Ending.COST_LIMIT
+        if limits.max_cost is not None and self._cost() >= limits.max_cost:
+            return Ending.COST_LIMIT
         return None
+
+    def _cost(self) -> float:
+        """US dollars so far; 0 without a limit on them."""
+        prices = self._agent.limits.prices
+        if prices is None:
+            return 0.0
+        return sum(
+            prices.cost(step.prompt_tokens, step.n_tokens, step.cached_tokens, step.cache_write_tokens) or 0.0
+            for step in self._episode.steps
+        )
+
+    def _variables(self, more_steps: int = 0) -> dict[str, object]:
+        """What the templates know of the episode."""
+        steps = self._episode.steps
+        seconds = sum(step.duration_s or 0.0 for step in steps)
+        return template_variables(self._task, len(steps) + more_steps, self._cost(), seconds)
+
+    def _has_lost_messages(self, reply: Reply) -> bool:
+        """Whether the server has dropped old messages to fit its context, as Ollama does at ``/v1`` without a word.
+
+        The prompt has then not grown, although the last step and its outputs may have been too much for the context.
+        """
+        context = self._agent.context
+        last = self._episode.steps[-1] if self._episode.steps else Step("")
+        if context is None or reply.prompt_tokens is None or last.prompt_tokens is None or not last.calls:
+            return False
+        most_added = (last.n_tokens or 0) + sum(len(str(call.output).encode()) + _MESSAGE_TOKENS for call in last.calls)
+        return reply.prompt_tokens <= last.prompt_tokens and last.prompt_tokens + most_added > context
 
     def _has_filled_context(self, step: Step) -> bool:
         context, used = self._agent.context, (step.prompt_tokens or 0) + (step.n_tokens or 0)
@@ -173,8 +206,15 @@ class _Player:
         of_step = f"{self._seed()} {len(self._episode.steps)}"
         seed = int.from_bytes(hashlib.sha256(of_step.encode()).digest()[:4], "big") % SEED_SPACE
         tools = (BASH,) if self._config.format is AgentFormat.TOOLS else ()
-        messages, sampling = conversation(self._episode), self._problem.sampling
-        prompt = Prompt(self._problem.id, messages, tools=tools, seed=seed, sampling=sampling, lane=self._lane)
+        prompt = Prompt(
+            self._problem.id,
+            conversation(self._episode, with_echo=True),
+            tools=tools,
+            seed=seed,
+            sampling=self._problem.sampling,
+            lane=self._lane,
+            in_conversation=True,
+        )
         return Request(prompt, self._index)
 
     def _seed(self) -> int:
@@ -200,7 +240,7 @@ class _Player:
         self.submitted = self._config.submitting.submission(result)
         if self.submitted is not None:
             return replace(call, exit_code=result.exit_code)  # without an output, so a resumed episode submits again
-        told = self._config.observation(call.command, result, task=self._task)
+        told = self._config.observation(call.command, result, **self._variables())
         return replace(call, output=told, exit_code=result.exit_code)
 
     def _append(self, step: Step) -> None:
@@ -212,7 +252,7 @@ class _Player:
 
     def sample(self, ending: Ending | None, patch: str) -> Sample:
         """The episode so far as a sample."""
-        steps = tuple(_without_echo(step) for step in self._episode.steps)
+        steps = self._episode.steps if ending in _CAN_CONTINUE else tuple(map(without_echo, self._episode.steps))
         finish = FinishReason.FILTERED if ending is Ending.FILTERED else FinishReason.STOP
         anomalies = {Anomaly(name) for step in steps for name in step.anomalies} - {Anomaly.CONTEXT_FULL}
         of_other_model = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
@@ -223,11 +263,13 @@ class _Player:
             self._index,
             patch,
             SampleForm.PATCH,
-            finish if steps else FinishReason.CONTEXT,
+            FinishReason.CONTEXT if ending is Ending.CONTEXT_FULL and not steps else finish,
             n_tokens=total(step.n_tokens for step in counted),
             prompt_tokens=total(step.prompt_tokens for step in counted),
             think_tokens=total(step.think_tokens for step in counted),
             cached_tokens=sum(cached) if cached else None,  # servers leave the count out if it is 0
+            cache_write_tokens=sum(step.cache_write_tokens or 0 for step in steps) or None,
+            refusal=self._refusal if ending is Ending.REFUSED else None,
             seed=self._seed(),
             model=next(of_other_model, None) or next((step.model for step in steps if step.model), None),
             anomalies=tuple(sorted(anomalies)) or None,
@@ -240,7 +282,3 @@ def _timed(step: Step, since: float) -> Step:
     if step.duration_s is None:
         return step
     return replace(step, duration_s=round(step.duration_s + time.monotonic() - since, 3))
-
-
-def _without_echo(step: Step) -> Step:
-    return replace(step, echo=None, calls=tuple(replace(call, echo=None) for call in step.calls))

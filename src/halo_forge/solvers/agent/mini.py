@@ -9,6 +9,7 @@ import hashlib
 import json
 import platform
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Annotated, Any
@@ -19,13 +20,24 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from halo_forge._util.files import Source, open_file, read_text
 from halo_forge.episode import AgentFormat
 from halo_forge.errors import UserError, first_line
-from halo_forge.solvers.agent.config import AgentConfig
+from halo_forge.solvers.agent.config import AgentConfig, template_variables
 from halo_forge.types import CommandResult
 
 _SUBMIT = "COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
 _SUBMIT_OF_VERSION_1 = "MINI_SWE_AGENT_FINAL_OUTPUT"
 _FENCE = "mswea_bash_command"  # of version 2's text format
 _OF_THE_IMAGE = ("BASH_ENV",)  # activates conda in the official containers
+# What mini-swe-agent 2 uses if the section `model` has no templates.
+_OBSERVATION = (
+    "{% if output.exception_info %}<exception>{{output.exception_info}}</exception>\n{% endif %}"
+    "<returncode>{{output.returncode}}</returncode>\n<output>\n{{output.output}}</output>"
+)
+_FORMAT_ERROR = {
+    AgentFormat.TOOLS: "{{ error }}",
+    AgentFormat.TEXT: "Please always provide EXACTLY ONE action in triple backticks, found {{actions|length}} actions.",
+}
+_NO_TIME_LIMIT = "its limit on elapsed time is left out, because it measures the hardware"
+_TEST_TASK = "(the task)"
 _Limit = Annotated[int, Field(ge=0)]  # 0 is no limit
 
 
@@ -73,14 +85,16 @@ class _File(_Section):
 
 @dataclass(frozen=True, slots=True)
 class _BySubmitLine:
-    """mini-swe-agent's `Submitting`: a command prints one of `lines`, and then the patch.
+    """mini-swe-agent's `Submitting`: a command prints one of `lines`.
 
     Attributes:
         may_fail: whether that command may have an exit status other than 0.
+        prints_patch: whether the prompts ask for the patch after that line. Otherwise the work is in the files.
     """
 
     lines: tuple[str, ...]
     may_fail: bool
+    prints_patch: bool
     needs_command = True
 
     def submission(self, result: CommandResult) -> str | None:
@@ -91,7 +105,7 @@ class _BySubmitLine:
         return rest.decode(errors="surrogateescape") if is_submission else None
 
     def patch(self, submission: str | None) -> str | None:
-        return submission or ""
+        return (submission or "") if self.prints_patch else None
 
 
 def read_config(file: str) -> AgentConfig:
@@ -104,7 +118,8 @@ def read_config(file: str) -> AgentConfig:
     with open_file(file, source, wanted="a YAML file of mini-swe-agent") as stream:
         text = read_text(stream, source)
     try:
-        config = _config(_File.model_validate(yaml.safe_load(text)))
+        content = yaml.safe_load(text)
+        config = _config(_File.model_validate(content), content.get("model", {}))
         re.compile(config.command_pattern)
     except ValidationError as error:
         fault = error.errors()[0]
@@ -113,33 +128,32 @@ def read_config(file: str) -> AgentConfig:
         raise UserError(f"{source.name}: {why}; give a YAML file of mini-swe-agent") from None
     except (yaml.YAMLError, re.error, ValueError, RecursionError) as error:
         raise UserError(f"{source.name}: {' '.join(str(error).split()) or first_line(error)}; correct it") from None
-    _try_templates(config)
+    _try_templates(config, source)
     return config
 
 
-def _config(file: _File) -> AgentConfig:
+def _config(file: _File, model_keys: Mapping[str, Any]) -> AgentConfig:
     agent, model, environment = file.agent, file.model, file.environment
     is_version_1 = agent.action_observation_template is not None
-    observation = agent.action_observation_template or model.observation_template
-    format_error = agent.format_error_template or model.format_error_template
-    if observation is None or format_error is None:
-        raise ValueError(f"model.{'observation' if observation is None else 'format_error'}_template is missing")
+    prompts = agent.system_template + agent.instance_template
     pattern = agent.action_regex or model.action_regex
-    names_text = "textbased" in model.model_class or _FENCE in agent.system_template + agent.instance_template
+    is_text = is_version_1 or pattern or "textbased" in model.model_class or _FENCE in prompts
+    form = AgentFormat.TEXT if is_text else AgentFormat.TOOLS
+    lines = (_SUBMIT, _SUBMIT_OF_VERSION_1) if is_version_1 else (_SUBMIT,)
     digest = hashlib.sha256(json.dumps(file.model_dump(), sort_keys=True).encode()).hexdigest()
     has_path = PurePosixPath(environment.cwd).is_absolute() and environment.cwd != "/"
-    notes = ("its limit on elapsed time is left out, because it measures the hardware",)
-    variables: dict[str, Any] = {**agent.model_dump(), **environment.model_dump(), **platform.uname()._asdict()}
+    variables = {**model_keys, **agent.model_dump(), **environment.model_dump(), **platform.uname()._asdict()}
+    variables["wall_time_limit_seconds"] = 0  # the model is not warned of a limit that does not apply
     return AgentConfig(
         name=f"mini-swe-agent {digest[:16]}",
-        format=AgentFormat.TEXT if is_version_1 or pattern or names_text else AgentFormat.TOOLS,
+        format=form,
         system_template=agent.system_template,
         task_template=agent.instance_template,
-        observation_template=observation,
-        format_error_template=format_error,
+        observation_template=agent.action_observation_template or model.observation_template or _OBSERVATION,
+        format_error_template=agent.format_error_template or model.format_error_template or _FORMAT_ERROR[form],
         command_pattern=pattern or rf"```{'bash' if is_version_1 else _FENCE}\s*\n(.*?)\n```",
         timeout_template=agent.timeout_template,
-        submitting=_BySubmitLine((_SUBMIT, _SUBMIT_OF_VERSION_1) if is_version_1 else (_SUBMIT,), is_version_1),
+        submitting=_BySubmitLine(lines, may_fail=is_version_1, prints_patch=_asks_for_patch(prompts, lines)),
         max_steps=agent.step_limit or None,
         max_cost=agent.cost_limit or None,
         max_format_errors=None if is_version_1 else agent.max_consecutive_format_errors or None,
@@ -149,14 +163,22 @@ def _config(file: _File) -> AgentConfig:
         path=environment.cwd if has_path else "/workspace",
         env={name: value for name, value in environment.env.items() if name not in _OF_THE_IMAGE},
         variables=variables,
-        notes=notes if agent.wall_time_limit_seconds else (),
+        notes=(_NO_TIME_LIMIT,) if agent.wall_time_limit_seconds else (),
     )
 
 
-def _try_templates(config: AgentConfig) -> None:
+def _asks_for_patch(prompts: str, lines: tuple[str, ...]) -> bool:
+    """Whether a patch follows the submit line. None does if the prompts show that line only as a whole command."""
+    rests = re.findall(rf"(?:{'|'.join(lines)})['\"]?[ \t]*(&&|;|\n\s*(?:git|cat)\b)?", prompts)
+    return not rests or any(rests)
+
+
+def _try_templates(config: AgentConfig, source: Source) -> None:
     """Fill in each template once, so that a broken one is found before the model is loaded."""
-    config.render(config.system_template, task="")
-    config.render(config.task_template, task="")
-    config.render(config.observation_template, task="", output={"output": "", "returncode": 0, "exception_info": ""})
-    config.render(config.format_error_template, task="", error="", actions=[], finish_reason="", has_tool_calls=False)
-    config.render(config.timeout_template or "", task="", action={"action": ""}, output="")
+    known = template_variables(_TEST_TASK)
+    opening = config.render(config.system_template, **known) + config.render(config.task_template, **known)
+    config.observation("", CommandResult(b"", 0), **known)
+    config.observation("", CommandResult(b"", None, "took too long", timed_out=True), **known)
+    config.render(config.format_error_template, **known, error="", actions=[], finish_reason="", has_tool_calls=False)
+    if _TEST_TASK not in opening:
+        raise UserError(f"{source.name}: its prompts never show the problem; add {{{{task}}}} to instance_template")

@@ -1,20 +1,24 @@
-"""Finds out before the first episode whether an engine suits an agent: its tool calls and its context."""
+"""Finds out before the first episode whether an engine suits an agent: its conversations and its context."""
 
 from __future__ import annotations
 
 import logging
 import threading
+from dataclasses import replace
 
-from halo_forge.episode import AgentFormat
+from halo_forge.episode import AgentFormat, Call, Episode, Step
 from halo_forge.errors import Cancelled, ModelError, NoToolCalls, quote
 from halo_forge.models.base import Engine, capabilities
 from halo_forge.models.messages import Message, Prompt, Reply, Request
-from halo_forge.solvers.agent.replies import tool_calls_of
-from halo_forge.solvers.conversation import BASH
+from halo_forge.solvers.agent.config import AgentConfig, template_variables
+from halo_forge.solvers.agent.replies import step_of, tool_calls_of
+from halo_forge.solvers.conversation import BASH, conversation
+from halo_forge.types import FinishReason
 
 _log = logging.getLogger(__name__)
 
 _ENOUGH_CONTEXT = 32_000
+_OUTPUT = "exit status 0\nREADME.md"
 # Several, because a weak model may miss one, and differently worded, because it may be greedy.
 _QUESTIONS = (
     "Call the tool bash with the command `ls`.",
@@ -32,12 +36,36 @@ def tool_advice(engine: Engine) -> str:
     return advice
 
 
-def check_tool_calls(engine: Engine, cancel: threading.Event) -> None:
-    """Ask for a tool call until the engine returns a valid one, whatever its command.
+def check_conversation(engine: Engine, config: AgentConfig, cancel: threading.Event) -> AgentConfig:
+    """Play a small conversation: a call, its result, a format error, and another turn. No command is run.
+
+    Returns:
+        `config`, or a variant of it that keeps bad replies if the engine needs turns that alternate.
 
     Raises:
-        ModelError: it returns none. Each episode would then end at once, and count as the model's failure.
+        ModelError: the engine makes no tool call, or refuses the conversation. That would happen in the episodes too,
+            and count as the model's failure.
     """
+    if config.format is AgentFormat.TOOLS:
+        question, first = _first_tool_call(engine, config, cancel)
+        second = _taken(_continue(engine, config, question, [first], cancel), engine, "a tool call and its result")
+    else:  # nothing but text goes back, so the model's own replies are not needed
+        question = _QUESTIONS[0]
+        first = Step("I list the files.", (Call("", "ls", _OUTPUT),))
+        second = Reply("", 0, "")
+    cut_off = replace(second, finish_reason=FinishReason.LENGTH)  # a format error, with the model's own thinking
+    mistake = step_of(cut_off, config, 1, template_variables(question))
+    reply = _continue(engine, config, question, [first, mistake], cancel)
+    if reply.refusal is not None and mistake.is_dropped:
+        _log.warning("%s needs a reply before each message, so replies with a format error are kept", engine.info.name)
+        config = replace(config, drops_bad_replies=False)
+        reply = _continue(engine, config, question, [first, replace(mistake, is_dropped=False)], cancel)
+    _taken(reply, engine, "a format error")
+    return config
+
+
+def _first_tool_call(engine: Engine, config: AgentConfig, cancel: threading.Event) -> tuple[str, Step]:
+    """Ask for a tool call until the engine returns a valid one. Returns the question, and the step with a result."""
     advice = f"{tool_advice(engine)}, or add --agent-format {AgentFormat.TEXT}"
     for number, question in enumerate(_QUESTIONS):
         prompt = Prompt("a test of tool calls", (Message("user", question),), tools=(BASH,), seed=number)
@@ -47,9 +75,26 @@ def check_tool_calls(engine: Engine, cancel: threading.Event) -> None:
             raise ModelError(f"{refusal}; {advice}") from refusal
         calls, error = tool_calls_of(reply, number)
         if calls:
-            return
-    seen = reply.error or error or f"its last reply was {quote(' '.join(reply.text.split()))}"
+            step = step_of(replace(reply, finish_reason=FinishReason.STOP), config, 0, template_variables(question))
+            return question, replace(step, calls=tuple(replace(call, output=_OUTPUT) for call in step.calls))
+    seen = reply.error or reply.refusal or error or f"its last reply was {quote(' '.join(reply.text.split()))}"
     raise ModelError(f"{engine.info.name} made no valid tool call in {len(_QUESTIONS)} tries ({seen}); {advice}")
+
+
+def _continue(engine: Engine, config: AgentConfig, question: str, steps: list[Step], cancel: threading.Event) -> Reply:
+    _, *messages = conversation(Episode(config.format, "", question, tuple(steps)), with_echo=True)
+    tools = (BASH,) if config.format is AgentFormat.TOOLS else ()
+    return _ask(engine, Prompt("a test of a conversation", tuple(messages), tools=tools, in_conversation=True), cancel)
+
+
+def _taken(reply: Reply, engine: Engine, what: str) -> Reply:
+    """The reply, unless it is a refusal or an error."""
+    if reply.refusal is not None:
+        advice = "fix its server or its chat template, or try the other --agent-format"
+        raise ModelError(f"{engine.info.name} refuses a conversation with {what} ({reply.refusal}); {advice}")
+    if reply.error is not None:
+        raise ModelError(f"{engine.info.name} gave no answer after {what} ({reply.error}); check its server")
+    return reply
 
 
 def check_context(engine: Engine, cancel: threading.Event) -> int | None:

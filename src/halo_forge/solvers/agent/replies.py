@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple
 
@@ -19,8 +20,17 @@ _BLOCK_START = re.compile(r" {0,3}`{3,}(?:bash|sh|shell)\s*$")
 _HERE_DOCUMENT = re.compile(r"(?<!<)<<-?[ \t]*['\"\\]?(?P<end>\w+)")
 # Marks of a call that the server has left in the text. They are only noticed, never parsed.
 _UNPARSED_CALL = re.compile(
-    rf'<tool_call>|<function=|\[TOOL_CALLS\]|<[|\uff5c]tool[_\u2581]call|"name":\s*"{TOOL_NAME}"'
+    r"<[^<>\s]{0,20}(?:tool|function)[_\u2581]?(?:call|use)[^<>]{0,40}>"  # Qwen, DeepSeek, Kimi, MiniMax, Gemma
+    r"|<[^<>\s]{0,20}(?:function|invoke)(?:=|\s+name=)|<arg_key>"  # Qwen3-Coder, Claude's style, GLM
+    r"|\[TOOL_CALLS\]|\bto=functions\.|\bfunctions\.\w+:\d"  # Mistral, gpt-oss, Kimi
+    r"|<\|(?:python_tag|python_start|start_action|action_start)\|>|```tool_(?:code|call)"  # Llama, Command, Gemini
+    # What is left if the server has dropped the model's special tokens:
+    rf"""|["'](?:tool_)?name["']:\s*["']{TOOL_NAME}["']|<{TOOL_NAME}>"""
+    rf"""|\b{TOOL_NAME}(?:\[ARGS\])?[({{]["']?{TOOL_ARGUMENT}\b|\A\s*(?:```json\s*)?{{\s*"{TOOL_ARGUMENT}":""",
+    re.IGNORECASE,
 )
+_INLINE_CODE = re.compile(r"(?<!`)`[^`\n]+`(?!`)")
+_END_OF_THINKING = re.compile(rf"(?:\A|\n){thinking.THINK.end}(?:\n|\Z)")
 _CUT = "Your reply reached the token limit before its command was complete."
 
 
@@ -31,39 +41,59 @@ class _Parsed(NamedTuple):
     error: str | None = None
 
 
-def step_of(reply: Reply, config: AgentConfig, number: int, task: str) -> Step:
-    """The step for the reply with this number, from 0, in its episode."""
+def step_of(reply: Reply, config: AgentConfig, number: int, variables: Mapping[str, object]) -> Step:
+    """The step for the reply with this number, from 0, in its episode. `variables` are for the templates."""
     thoughts, text = _split_thinking(_encodable(reply.text))
-    is_cut = reply.finish_reason is FinishReason.LENGTH
-    calls, error = _in_text(text, config) if config.format is AgentFormat.TEXT else tool_calls_of(reply, number)
-    if is_cut and not (calls and config.format is AgentFormat.TEXT):  # a parser may have completed a call that was cut
-        calls, error = (), _CUT
-    elif not calls and error is None and config.submitting.needs_command:
-        error = "No tool call was found in the reply, and every reply needs one."
-    elif not calls and error is None and config.format is AgentFormat.TOOLS and _has_unparsed_call(text):
-        error = "The reply has a tool call in its text, where it could not be parsed."
+    calls, error = _parsed(reply, text, config, number)
     step = Step(
         text,
         reasoning=_encodable(reply.reasoning) or thoughts or None,
-        is_cut=is_cut,
+        is_cut=reply.finish_reason is FinishReason.LENGTH,
         n_tokens=reply.n_tokens,
         prompt_tokens=reply.prompt_tokens,
         cached_tokens=reply.cached_tokens,
+        cache_write_tokens=reply.cache_write_tokens,
         think_tokens=reply.think_tokens,
         model=reply.model,
         anomalies=tuple(map(str, reply.anomalies or ())),
     )
+    echo = _encodable(reply.echo or {})
     if error is None:
-        return replace(step, calls=calls, echo=_encodable(reply.echo) if calls else None)
+        if (
+            thoughts and reply.tool_calls
+        ):  # the server has its thinking in the text, as MiniMax does, and wants it there
+            echo["content"] = _encodable(reply.text)
+        return replace(step, calls=calls, echo=echo if calls and echo else None)
     message = config.render(
         config.format_error_template,
-        task=task,
+        **variables,
         error=error,
         actions=[call.command for call in calls],
         finish_reason=reply.finish_reason.value,
         has_tool_calls=bool(reply.tool_calls or reply.broken_call),
     )
-    return replace(step, format_error=message, is_dropped=config.drops_bad_replies)
+    # Only plain thinking goes back. Signed and encrypted forms are valid only with the calls, which do not.
+    plain = {name: value for name, value in echo.items() if isinstance(value, str)}
+    return replace(step, format_error=message, is_dropped=config.drops_bad_replies, echo=plain or None)
+
+
+def _parsed(reply: Reply, answer: str, config: AgentConfig, number: int) -> _Parsed:
+    """The calls of a reply. Without calls and without an error, the reply ends its episode."""
+    is_text = config.format is AgentFormat.TEXT
+    parsed = _in_text(answer, config) if is_text else tool_calls_of(reply, number)
+    if reply.finish_reason is FinishReason.LENGTH and not (parsed.calls and is_text):
+        return _Parsed(error=_CUT)  # a parser may have completed a call that was cut
+    if parsed.calls or parsed.error is not None:
+        return parsed
+    if config.submitting.needs_command:
+        return _Parsed(error="No tool call was found in the reply, and every reply needs one.")
+    if not answer.strip():
+        return _Parsed(
+            error="The reply has neither a command nor an answer. A command in your thinking does not count."
+        )
+    if _UNPARSED_CALL.search(_INLINE_CODE.sub("", answer)):  # an answer may quote such a mark
+        return _Parsed(error="The reply has a tool call in its text, where it could not be parsed.")
+    return parsed
 
 
 def tool_calls_of(reply: Reply, number: int) -> _Parsed:
@@ -80,10 +110,6 @@ def tool_calls_of(reply: Reply, number: int) -> _Parsed:
         call_id = call.id or f"c{number:05}{position:03}"  # Mistral's templates insist on nine letters or digits
         calls.append(Call(_encodable(call_id), _encodable(command), echo=_encodable(call.echo)))
     return _Parsed(tuple(calls))
-
-
-def _has_unparsed_call(text: str) -> bool:
-    return TOOL_NAME in text and _UNPARSED_CALL.search(text) is not None
 
 
 def _in_text(text: str, config: AgentConfig) -> _Parsed:
@@ -115,8 +141,8 @@ def _split_thinking(text: str) -> tuple[str, str]:
     if (marks := thinking.marks_of(text)) is not None:
         thoughts, _, answer = text.partition(marks.end)
         return thoughts.partition(marks.start)[2].strip(), answer.lstrip("\n")
-    thoughts, end, answer = text.partition(f"\n{thinking.THINK.end}\n")  # the chat template has opened the thinking
-    return (thoughts.strip(), answer.lstrip("\n")) if end else ("", text)
+    end = _END_OF_THINKING.search(text)  # the chat template has opened the thinking
+    return ("", text) if end is None else (text[: end.start()].strip(), text[end.end() :].lstrip("\n"))
 
 
 def _encodable(value: Any) -> Any:

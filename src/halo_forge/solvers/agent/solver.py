@@ -14,6 +14,7 @@ from halo_forge.solvers.agent import probe
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.agent.lanes import Lanes
 from halo_forge.solvers.agent.loop import Agent, Workspaces
+from halo_forge.solvers.agent.watching import CacheWatch
 from halo_forge.solvers.base import AgentSettings, Session
 from halo_forge.store.steps import StepLog
 
@@ -45,17 +46,22 @@ class AgentSolver:
     def open(self, model: Engine | Sampler, session: Session) -> Iterator[Sampler]:
         engine = _conversing(model)
         workspaces = session.workspaces()
-        if self._has_tools:
-            probe.check_tool_calls(engine, session.cancel)
+        config = self.config
+        if self._has_tools or engine.info.engine != "function":  # a function refuses nothing, and may count its calls
+            config = probe.check_conversation(engine, config, session.cancel)
         context = probe.check_context(engine, session.cancel)
 
         lanes = capabilities(engine).lanes
         if session.concurrency is None:
             lanes = min(lanes, _MAX_LANES)
         busy = threading.Semaphore(_COMMANDS_PER_WORKER * session.workers)
-        with contextlib.closing(StepLog(session.store.files.steps, session.store.has_answer)) as log:
-            agent = Agent(self.config, self.agent, engine.settings, workspaces, log, context, busy)
-            yield Lanes(engine, agent.play, min(lanes, session.samples), session.on_step)
+        is_paid = session.has_prices or capabilities(engine).is_hosted
+        on_reply = CacheWatch(session.on_step) if is_paid else session.on_step
+        store = session.store
+        is_new_run = not (store.judged_keys or store.waiting_keys)
+        with contextlib.closing(StepLog(store.files.steps, store.has_answer)) as log:
+            agent = Agent(config, self.agent, engine.settings, workspaces, log, context, busy)
+            yield Lanes(engine, agent.play, min(lanes, session.samples), on_reply, is_new_run=is_new_run)
 
     @property
     def _has_tools(self) -> bool:

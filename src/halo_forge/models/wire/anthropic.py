@@ -1,0 +1,131 @@
+"""Anthropic's Messages API, in which a message is a list of blocks: thinking, text, tool calls and their results.
+
+A reply's blocks go back in their order, because the signature of its thinking is checked.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from halo_forge.models.messages import Message, Prompt, ToolCall
+from halo_forge.types import JSONObject
+
+BLOCKS = "content_blocks"  # the key in an echo
+EVENTS = ("message", "message_start", "message_delta", "content_block_start", "content_block_delta")
+"""The types of the objects that `MessageReader` reads: a whole reply, and the events of a stream that have data."""
+# The type of a delta -> the key of the text that it adds to its block.
+_DELTAS = {"text_delta": "text", "thinking_delta": "thinking", "signature_delta": "signature"}
+_PARTIAL_JSON = "partial_json"
+
+
+def request_fields(prompt: Prompt) -> JSONObject:
+    """The system prompt, the messages and the tools of a request."""
+    turns: list[JSONObject] = []
+    for message in prompt.messages:
+        if message.role == "system":
+            continue
+        role = "assistant" if message.role == "assistant" else "user"
+        if not turns or turns[-1]["role"] != role:  # the results of parallel calls have to be in one message
+            turns.append({"role": role, "content": []})
+        turns[-1]["content"] += _blocks(message)
+    fields: JSONObject = {"messages": turns}
+    if system := "\n\n".join(message.content for message in prompt.messages if message.role == "system"):
+        fields["system"] = system
+    if prompt.tools:
+        fields["tools"] = [
+            {"name": tool.name, "description": tool.description, "input_schema": dict(tool.parameters)}
+            for tool in prompt.tools
+        ]
+    return fields
+
+
+def _blocks(message: Message) -> Iterator[JSONObject]:
+    if message.role == "tool":
+        yield {"type": "tool_result", "tool_use_id": message.tool_call_id, "content": message.content}
+        return
+    calls = iter(message.tool_calls)  # their ids may have been replaced
+    for block in (message.echo or {}).get(BLOCKS) or [{"type": "text", "text": message.content}]:
+        if block.get("type") == "tool_use":
+            if (call := next(calls, None)) is not None:
+                yield _call_block(call)
+        elif block.get("type") != "text" or str(block.get("text", "")).strip():  # a blank text is refused
+            yield block
+    yield from map(_call_block, calls)
+
+
+def _call_block(call: ToolCall) -> JSONObject:
+    return {"type": "tool_use", "id": call.id, "name": call.name, "input": dict(call.arguments)}
+
+
+@dataclass(slots=True)
+class MessageReader:
+    """Assembles one reply, and gives it in the terms of chat completions.
+
+    Attributes:
+        model: as the server names it.
+        stop_reason: ``None`` until the reply is complete.
+    """
+
+    model: object = None
+    stop_reason: str | None = None
+    _blocks: dict[object, JSONObject] = field(default_factory=dict)  # by their index
+    _usage: JSONObject = field(default_factory=dict)
+
+    def add(self, event: JSONObject) -> None:
+        """Read an object of one of the types in `EVENTS`."""
+        kind = event["type"]
+        if kind == "content_block_start":
+            self._blocks[str(event.get("index"))] = dict(_object(event.get("content_block")))
+        elif kind == "content_block_delta":
+            self._add_delta(self._blocks.setdefault(str(event.get("index")), {}), _object(event.get("delta")))
+        elif kind == "message_delta":
+            self._add_message({**_object(event.get("delta")), "usage": event.get("usage")})
+        else:
+            self._add_message(_object(event.get("message", event)))
+
+    def _add_message(self, message: JSONObject) -> None:
+        self.model = message.get("model") or self.model
+        self.stop_reason = message.get("stop_reason") or self.stop_reason
+        self._usage |= {name: count for name, count in _object(message.get("usage")).items() if count is not None}
+        if isinstance(content := message.get("content"), list):
+            self._blocks |= {str(index): dict(_object(block)) for index, block in enumerate(content)}
+
+    @staticmethod
+    def _add_delta(block: JSONObject, delta: JSONObject) -> None:
+        key = _DELTAS.get(str(delta.get("type")), _PARTIAL_JSON)
+        if isinstance(more := delta.get(key), str):
+            block[key] = f"{block.get(key) or ''}{more}"
+
+    def message(self) -> JSONObject:
+        """The text, the thinking and the calls. Arguments stay as they came, so they may be broken."""
+        blocks = self._blocks.values()
+        calls = [
+            {
+                "index": index,
+                "id": block.get("id"),
+                "function": {"name": block.get("name"), "arguments": block.get(_PARTIAL_JSON) or block.get("input")},
+            }
+            for index, block in enumerate(blocks)
+            if block.get("type") == "tool_use"
+        ]
+        return {
+            "content": "".join(str(block.get("text") or "") for block in blocks),
+            "thinking": "".join(str(block.get("thinking") or "") for block in blocks),
+            "tool_calls": calls,
+        }
+
+    def echo(self) -> JSONObject:
+        """The blocks to send back. A call keeps only its place, because the message has its calls."""
+        blocks = self._blocks.values()
+        return {BLOCKS: [{"type": "tool_use"} if block.get("type") == "tool_use" else block for block in blocks]}
+
+    def usage(self) -> JSONObject:
+        """The token counts. Anthropic's ``input_tokens`` lack those that a cache gave or took."""
+        parts = [self._usage.get(f"{part}input_tokens") for part in ("", "cache_read_", "cache_creation_")]
+        counted = [count for count in parts if type(count) is int]
+        return {**self._usage, "prompt_tokens": sum(counted) if counted else None}
+
+
+def _object(value: object) -> JSONObject:
+    return value if isinstance(value, dict) else {}

@@ -1,0 +1,56 @@
+"""OpenAI's Responses API, in which thinking, a text, a tool call and its result are items of their own.
+
+Requests are not stored at the server, so a reply's items go back as they came: the reasoning in its encrypted form, and
+each message with its ``phase``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from halo_forge.models.messages import Message, Prompt, ToolCall
+from halo_forge.types import JSONObject
+
+ITEMS = "output_items"  # the key in an echo
+
+
+def request_fields(prompt: Prompt) -> JSONObject:
+    """The input and the tools of a request."""
+    fields: JSONObject = {"input": [item for message in prompt.messages for item in _items(message)], "store": False}
+    if prompt.tools:
+        fields["tools"] = [{"type": "function", **tool.as_dict()["function"]} for tool in prompt.tools]
+    return fields
+
+
+def echo_of(output: Sequence[JSONObject]) -> JSONObject:
+    """What goes back of a response's items."""
+    items = [{name: value for name, value in item.items() if value is not None} for item in output]
+    if any(map(_is_only_a_reference, items)):
+        # The server would look that id up in vain, and refuse the ids of the items that follow it.
+        kept = (item for item in items if not _is_only_a_reference(item))
+        items = [{name: value for name, value in item.items() if name != "id"} for item in kept]
+    return {ITEMS: items}
+
+
+def _is_only_a_reference(item: JSONObject) -> bool:
+    return item.get("type") == "reasoning" and not (item.get("encrypted_content") or item.get("content"))
+
+
+def _items(message: Message) -> Iterator[JSONObject]:
+    if message.role == "tool":
+        yield {"type": "function_call_output", "call_id": message.tool_call_id, "output": message.content}
+    elif message.echo is not None and ITEMS in message.echo:
+        calls = iter(message.tool_calls)  # their ids may have been replaced
+        for item in message.echo[ITEMS]:
+            if item.get("type") != "function_call":
+                yield item
+            elif (call := next(calls, None)) is not None:
+                yield {**item, **_call_item(call)}
+    else:
+        if message.content or not message.tool_calls:
+            yield {"role": message.role, "content": message.content}
+        yield from map(_call_item, message.tool_calls)
+
+
+def _call_item(call: ToolCall) -> JSONObject:
+    return {"type": "function_call", "call_id": call.id, "name": call.name, "arguments": call.encoded_arguments}
