@@ -4,20 +4,25 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from halo_forge.episode import AgentFormat
 from halo_forge.errors import JudgeError
-from halo_forge.models.base import SamplingSettings
+from halo_forge.models.base import Engine, GenerationRequest, SamplingSettings, capabilities
 from halo_forge.models.messages import Prompt, Reply, Request, ToolCall
+from halo_forge.models.openai.address import parse_address
+from halo_forge.models.openai.engine import OpenAIEngine
+from halo_forge.models.openai.http import RetryPolicy
 from halo_forge.solvers.agent.config import AgentConfig, own_config
+from halo_forge.solvers.agent.lanes import Lanes
 from halo_forge.solvers.agent.loop import Agent
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.store.steps import StepLog
 from halo_forge.types import CommandResult, FinishReason, Language, Problem, Sample
+from support.asking import HASTY
 
 TASK = Problem("task", "Do it.", Language.PYTHON)
 TOOLS = own_config(AgentFormat.TOOLS)
@@ -81,6 +86,23 @@ def play(folder: Path, *replies: Reply, **settings: Any) -> tuple[Sample, list[P
 
     with agent_in(folder, **settings) as agent:
         return agent.play(ask, TASK, 0, 0), prompts
+
+
+def play_on(engine: Engine, folder: Path, problems: Sequence[Problem] = (TASK,), **settings: Any) -> list[Sample]:
+    """Play one episode of each problem on an engine, side by side. Returns the samples in the problems' order."""
+    requests = [GenerationRequest(problem, 0, 1) for problem in problems]
+    with agent_in(folder, context=capabilities(engine).context, **settings) as agent:
+        lanes = Lanes(engine, agent.play, len(problems), lambda reply: None, is_new_run=False)
+        samples = {sample.problem_id: sample for sample in lanes.generate(requests, threading.Event())}
+    return [samples[problem.id] for problem in problems]
+
+
+@contextlib.contextmanager
+def server_engine(url: str, retry: RetryPolicy = HASTY, key: str | None = None, **settings: Any) -> Iterator[Engine]:
+    """The engine of a server, as an agent with tools opens it."""
+    sampling = SamplingSettings(**{"reuses_prompts": True, "offers_tools": True, "needs_chat": "--agent", **settings})
+    with contextlib.closing(OpenAIEngine(parse_address(url, {}), sampling, retry=retry, key=key)) as engine:
+        yield engine
 
 
 def ending(sample: Sample) -> str | None:

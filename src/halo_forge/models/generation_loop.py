@@ -72,7 +72,7 @@ class Decoder(Protocol):
 class DecoderEngine:
     """An `Engine` that runs the sampling loop on a `Decoder`. The decoder is loaded for the first sample."""
 
-    capabilities = Capabilities(lanes=8, polls=True)
+    context_length: int | None = None  # if it is known before the decoder is loaded
 
     def __init__(
         self, info: ModelInfo, tokenizer: PromptTokenizer, settings: SamplingSettings, load: Callable[[], Decoder]
@@ -82,6 +82,10 @@ class DecoderEngine:
         self.settings = settings
         self._load = load
         self._decoder: Decoder | None = None
+
+    @property
+    def capabilities(self) -> Capabilities:
+        return Capabilities(lanes=8, context=self.context_length, polls=True)
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
         one_by_one = split_requests(requests, lambda: 1)

@@ -181,14 +181,24 @@ class Asker:
         return f"{self._client.root if form.api.is_ollamas else self._client.base}{form.api.value}"
 
     async def _send(self, request: Request, form: RequestFormat, max_tokens: int, test: RefusalTest) -> list[Choice]:
-        return await self._client.request(
-            self._url(form),
-            request_body(request, self._settings, form, max_tokens),
-            f"problem '{request.prompt.id}'",
-            partial(_reader, request, form, max_tokens),
-            as_anthropic=form.api is Api.MESSAGES,
-            on_failure=test.note,
-        )
+        async def on_failure(failure: TransientError) -> None:
+            if failure.may_be_refusal:
+                await servers.free_ollama_slot(self._client, form.model)
+            await test.note(failure)
+
+        try:
+            return await self._client.request(
+                self._url(form),
+                request_body(request, self._settings, form, max_tokens),
+                f"problem '{request.prompt.id}'",
+                partial(_reader, request, form, max_tokens),
+                as_anthropic=form.api is Api.MESSAGES,
+                on_failure=on_failure,
+            )
+        except RequestRejected as rejected:
+            if rejected.is_about_a_call:
+                await servers.free_ollama_slot(self._client, form.model)
+            raise
 
     async def _within_context(self, request: Request, form: RequestFormat, test: RefusalTest) -> list[Choice]:
         """Send a request and return its choices, with a lower token limit if the server's context requires it.

@@ -187,10 +187,10 @@ class ServerClient:
         """Send a GET request, with retries, and return the JSON object of the reply. See `request`."""
         return await self.request(url, None, about, _ObjectReader, as_anthropic=as_anthropic)
 
-    async def look_up(self, url: str) -> JSONObject:
+    async def look_up(self, url: str, body: JSONObject | None = None) -> JSONObject:
         """Get the JSON object at a URL that the server may not have. Tries once, and returns ``{}`` on failure."""
         try:
-            return await self._send(url, None, self._headers(), _ObjectReader())
+            return await self._send(url, body, self._headers(), _ObjectReader())
         except (RequestRejected, TransientError):
             return {}
 

@@ -100,5 +100,6 @@ class ServedModel:
     has_ollama_api: bool = False  # false behind a proxy that passes on only ``/v1``
     chat_template: str | None = None  # if the server shows it
     is_anthropic: bool = False  # whether the server is Anthropic's own
+    ollama_version: tuple[int, ...] | None = None
     is_openrouter: bool = False
     slots: int | None = None  # how many conversations the server keeps in its cache, if it says so

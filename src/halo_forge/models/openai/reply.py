@@ -198,6 +198,8 @@ class ReplyReader:
             else:
                 pieces.add(item)
         pieces.reason = _object(response.get("incomplete_details")).get("reason") or response.get("status")
+        if pieces.reason == "completed" and (_tokens(self._usage)[1] or 0) >= self._max_tokens:
+            pieces.reason = "max_output_tokens"  # llama-server and Ollama call every response complete
 
     def _add_message(self, message: anthropic.MessageReader) -> None:
         pieces = self._choices[0]

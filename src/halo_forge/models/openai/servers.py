@@ -8,7 +8,9 @@ missing. An unlisted model is tested with a tiny request, so that a wrong name i
 
 from __future__ import annotations
 
+import asyncio
 import logging
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -39,6 +41,8 @@ _SERVER_KEYS = (
     "top_provider",
 )  # keys of a listed model that show the kind of server
 _OPENROUTER_HOST = "openrouter.ai"
+_OLLAMA_FREES_ITS_SLOT = (0, 33)  # the first version that does so after an error of its parser
+_UNLOAD_POLLS, _UNLOAD_POLL_S = 100, 0.1
 _LLAMACPP_DEFAULTS = {
     "temperature": "temperature",
     "top_p": "top_p",
@@ -127,10 +131,28 @@ async def default_sampling(client: ServerClient, address: Address) -> dict[str, 
 
 async def ollama_context(client: ServerClient, name: str) -> int | None:
     """The context length, in tokens, with which Ollama has loaded a model; ``None`` if it is unknown."""
+    return count_in(await _loaded_model(client, name), "context_length") or None
+
+
+async def free_ollama_slot(client: ServerClient, model: ServedModel) -> None:
+    """Unload the model of an older Ollama, which never frees the slot of an answer that its parser has rejected.
+
+    All later requests would wait for that slot. The next one loads the model again.
+    """
+    if model.ollama_version is None or model.ollama_version >= _OLLAMA_FREES_ITS_SLOT:
+        return
+    if await client.look_up(f"{client.root}/api/generate", {"model": model.name, "keep_alive": 0}):
+        for _ in range(_UNLOAD_POLLS):  # a request that comes too soon would keep the model loaded
+            if await _loaded_model(client, model.name) is None:
+                return
+            await asyncio.sleep(_UNLOAD_POLL_S)
+
+
+async def _loaded_model(client: ServerClient, name: str) -> JSONObject | None:
     loaded = (await client.look_up(f"{client.root}/api/ps")).get("models")
     for model in loaded if isinstance(loaded, list) else ():
         if isinstance(model, dict) and {model.get("name"), model.get("model")} & {name, f"{name}:latest"}:
-            return count_in(model, "context_length") or None
+            return model
     return None
 
 
@@ -138,10 +160,10 @@ async def _described(client: ServerClient, card: Mapping[str, Any], cards: Seque
     """Build a `ServedModel` from `card`, one of the entries (`cards`) of a server's list of models."""
     name, owner = card["id"], card.get("owned_by")
     kind = next((kind for kind in KINDS if kind.owned_by == owner), OTHER)
-    has_ollama_api = False
+    version = None
     if kind is OLLAMA or (kind is OTHER and name.split("/")[-2:-1] == [owner]):  # Ollama's owner is the namespace
-        has_ollama_api = "version" in await client.look_up(f"{client.root}/api/version")
-        kind = OLLAMA if has_ollama_api or name.startswith(("hf.co/", "huggingface.co/")) else kind
+        version = (await client.look_up(f"{client.root}/api/version")).get("version")
+        kind = OLLAMA if version is not None or name.startswith(("hf.co/", "huggingface.co/")) else kind
     aliases = {name, *(map(str, card["aliases"]) if isinstance(card.get("aliases"), list) else ())}
     aliases |= {other["id"] for other in cards if card.get("root") and other.get("root") == card["root"]}
     props = await _props(client, name) if kind is LLAMACPP else {}
@@ -153,7 +175,8 @@ async def _described(client: ServerClient, card: Mapping[str, Any], cards: Seque
         context=count_in(card, "max_model_len") or count_in(card.get("meta"), "n_ctx"),
         aliases=frozenset(aliases),
         answers_any_name=owner in _ANSWER_ANY_NAME,
-        has_ollama_api=has_ollama_api,
+        has_ollama_api=version is not None,
+        ollama_version=None if version is None else tuple(map(int, re.findall(r"\d{1,9}", str(version)))),
         chat_template=template if isinstance(template, str) else None,
         is_anthropic=is_anthropics_card or client.host == ANTHROPIC_HOST,
         is_openrouter="top_provider" in card or f".{client.host}".endswith(f".{_OPENROUTER_HOST}"),

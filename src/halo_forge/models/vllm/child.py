@@ -83,7 +83,7 @@ class _Engine:
             self._engine.abort_request([str(number) for number in message["drop"]])
             return
         settings = SamplingParams(**self._sampling, **message["sampling"])
-        prompt = {"prompt_token_ids": message["prompt"]}
+        (prompt,) = self._engine.renderer.render_cmpl([{"prompt_token_ids": message["prompt"]}])
         self._engine.add_request(str(message["ask"]), prompt, settings, lora_request=self._adapter)
 
 

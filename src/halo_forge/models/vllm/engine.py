@@ -55,6 +55,7 @@ _CACHE_SHARE = 0.25  # of the machine's memory, for the KV cache; on a GPU vLLM 
 _UNIFIED_SHARE = 0.6  # of the memory that a GPU shares with the CPU, where compilers and tests need room too
 _BATCH_TOKENS = 2048  # prompt tokens in one step on a CPU, unless a single prompt is longer
 _RANKS = (1, 8, 16, 32, 64, 128, 256, 320, 512)  # values of max_lora_rank that vLLM accepts
+_WHAT_FITS = -1  # as max_model_len: the model's limit, or less if memory is short
 _REASON_CHARACTERS = 200
 _OUT_OF_MEMORY = re.compile(
     "out of memory|memory utilization|available memory|available kv cache|can't allocate memory|cache blocks"
@@ -107,12 +108,15 @@ class VllmEngine:
         engine_version = f"{_vllm_version()}, torch {torch.__version__}, {device} {dtype}{shown(given)}"
         self.info = weights.info(path, name, source, "vllm", engine_version)
         self._process: VllmProcess | None = None
-        self.context = 0
+        length = int(self._arguments["max_model_len"])
+        self.context = context_of(config) if length == _WHAT_FITS else length  # vLLM says more once it has started
         self.request_ids = itertools.count()  # unique for the life of the engine
 
     @property
     def capabilities(self) -> Capabilities:
-        return Capabilities(int(self._arguments["max_num_seqs"]), int(self._arguments["max_model_len"]), polls=True)
+        may_shrink = self._process is None and self._arguments["max_model_len"] == _WHAT_FITS
+        lanes = int(self._arguments["max_num_seqs"])
+        return Capabilities(lanes, self.context, polls=True, tells_context_later=may_shrink)
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
         one_by_one = split_requests(requests, lambda: 1)
@@ -251,7 +255,7 @@ def _device_arguments(device: str, longest: int, given: Mapping[str, Any]) -> JS
     if device != "cpu":
         if getattr(torch.cuda.get_device_properties(0), "is_integrated", False):
             arguments["gpu_memory_utilization"] = _UNIFIED_SHARE
-        return arguments | {"max_model_len": -1}  # the model's limit, or less if memory is short
+        return arguments | {"max_model_len": _WHAT_FITS}
     length = given.get("max_model_len", longest)
     if "gpu_memory_utilization" not in given:  # vLLM uses this name on a CPU too
         arguments["kv_cache_memory_bytes"] = int(_CACHE_SHARE * free_memory(device))

@@ -48,7 +48,8 @@ def _items(message: Message) -> Iterator[JSONObject]:
                 yield {**item, **_call_item(call)}
     else:
         if message.content or not message.tool_calls:
-            yield {"role": message.role, "content": message.content}
+            typed = {"type": "message"} if message.role == "assistant" else {}  # llama-server insists on that
+            yield {**typed, "role": message.role, "content": message.content}
         yield from map(_call_item, message.tool_calls)
 
 

@@ -1,0 +1,85 @@
+"""Episodes on a real Ollama and a real llama-server, in each API that they offer."""
+
+from __future__ import annotations
+
+import re
+import threading
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from halo_forge.solvers.agent import probe
+from support import real_servers
+from support.asking import HASTY
+from support.loops import TOOLS, ending, play_on, server_engine
+from support.real_servers import CONTEXT, THOUGHT, RealServer
+
+pytestmark = pytest.mark.slow
+
+APIS = ("chat/completions", "responses", "messages")
+# Ollama's own API is the default for its address.
+PLACES = [
+    *(("llama_server", f"v1/{api}") for api in APIS),
+    *(("ollama", f"v1/{api}") for api in APIS),
+    ("ollama", "v1"),
+]
+RETRY = replace(HASTY, first_delay_s=0.05, max_delay_s=0.5)  # a model may still be loading
+
+
+@pytest.fixture(scope="module")
+def models(model_path: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("models")
+    real_servers.write_models(model_path, folder)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def llama_server(models: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealServer]:
+    with real_servers.llama_server(models, tmp_path_factory.mktemp("llama-server")) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def ollama(models: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealServer]:
+    with real_servers.ollama(models, tmp_path_factory.mktemp("ollama")) as server:
+        yield server
+
+
+@pytest.fixture(params=PLACES, ids="-".join)
+def place(request: pytest.FixtureRequest) -> tuple[RealServer, str]:
+    """A server, and the URL of one of its APIs."""
+    name, path = request.param
+    server: RealServer = request.getfixturevalue(name)
+    return server, f"{server.root}/{path}"
+
+
+def test_the_rendered_prompt_has_the_earlier_thinking(place: tuple[RealServer, str], tmp_path: Path) -> None:
+    server, url = place
+    logged_before = server.log.stat().st_size
+    with server_engine(f"{url}#good", RETRY) as engine:
+        (sample,) = play_on(engine, tmp_path, max_steps=2)
+    assert sample.episode is not None
+    assert (sample.text, sample.error) == ("seq 9; seq 9", None)
+    assert [str(step.reasoning).strip() for step in sample.episode.steps] == [THOUGHT] * 2
+    rendered = server.prompt_with_result(logged_before)
+    assert re.search(rf"assistant\n<think>\n{THOUGHT}\s+</think>\s+<tool_call>", rendered), rendered
+
+
+def test_a_growing_conversation_ends_with_a_full_context(place: tuple[RealServer, str], tmp_path: Path) -> None:
+    with server_engine(f"{place[1]}#good", RETRY, max_tokens=64) as engine:
+        assert probe.check_conversation(engine, TOOLS, threading.Event()) is TOOLS
+        (sample,) = play_on(engine, tmp_path, max_steps=50)
+    assert sample.episode is not None
+    assert (ending(sample), sample.error) == ("context_full", None)
+    assert CONTEXT - 300 < max(step.prompt_tokens or 0 for step in sample.episode.steps) <= CONTEXT
+
+
+@pytest.mark.parametrize("model", ["broken", "unanswered"])
+def test_a_broken_call_and_thinking_alone_are_format_errors(
+    place: tuple[RealServer, str], model: str, tmp_path: Path
+) -> None:
+    with server_engine(f"{place[1]}#{model}", RETRY, max_tokens=16) as engine:
+        (sample,) = play_on(engine, tmp_path)
+    assert (ending(sample), sample.text, sample.error) == ("format_errors", "", None)
