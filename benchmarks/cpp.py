@@ -36,9 +36,9 @@ from platformdirs import user_cache_path
 from halo_forge.problems import load_problems
 from halo_forge.sandbox.base import Command, Sandbox, Tier
 from halo_forge.sandbox.registry import open_sandbox
+from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Case, Execution, Language, Limits, Outcome, Problem, Sample, SampleForm
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.registry import open_verifier
 from halo_forge.verifiers.toolchain import Tool, version_of
 from halo_forge.verifiers.verdict import judge
 

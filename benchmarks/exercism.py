@@ -28,10 +28,10 @@ from machine import measured_on
 from halo_forge.dependencies.store import environment
 from halo_forge.problems import load_problems
 from halo_forge.sandbox.registry import open_sandbox
+from halo_forge.tasks.project.command import archive
+from halo_forge.tasks.registry import Tasks, open_tasks
 from halo_forge.types import Language, Limits, Problem, Sample
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.project.command import archive
-from halo_forge.verifiers.registry import AutoVerifier, auto_verifier
 
 EXERCISES = 3
 USUAL = {
@@ -63,7 +63,7 @@ def processor_s(work: Callable[[], object]) -> float:
     return so_far() - before
 
 
-def judged(verifier: AutoVerifier, problem: Problem) -> None:
+def judged(verifier: Tasks, problem: Problem) -> None:
     verdict = verifier.verify(problem, Sample(problem.id, 0, str(problem.solution)))
     assert verdict.passed, verdict
 
@@ -95,7 +95,7 @@ def main() -> None:
         + "|"
     )
     with closing(open_sandbox()) as sandbox:
-        verifier = auto_verifier(JudgeContext(sandbox, Limits()))
+        verifier, _ = open_tasks("auto", JudgeContext(sandbox, Limits()))
         for language, (title, usual) in USUAL.items():
             verifier.prepare(frozenset({language}))
             ours = same = other = 0.0

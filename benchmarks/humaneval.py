@@ -32,9 +32,9 @@ from machine import measured_on
 from halo_forge.problems import load_problems
 from halo_forge.sandbox.base import Tier
 from halo_forge.sandbox.registry import open_sandbox
+from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Language, Limits, Problem, Sample, SampleForm
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.registry import open_verifier
 from halo_forge.verifiers.verdict import judge
 
 TIMEOUT_S = 3.0  # human-eval's own default

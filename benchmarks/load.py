@@ -30,9 +30,9 @@ from halo_forge.judge.client import default_workers
 from halo_forge.sandbox.base import Sandbox
 from halo_forge.sandbox.bubblewrap import bwrap_version, find_bwrap
 from halo_forge.sandbox.registry import open_sandbox
+from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Case, Language, LimitOverrides, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext, Verifier
-from halo_forge.verifiers.registry import open_verifier
 from halo_forge.verifiers.verdict import judge
 
 PYTHON = """

@@ -26,9 +26,10 @@ from machine import measured_on
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.sandbox.base import Command, Sandbox
 from halo_forge.sandbox.registry import open_sandbox
+from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Case, Execution, Language, Limits, Problem, Sample, SampleForm
 from halo_forge.verifiers.base import JudgeContext, Verifier
-from halo_forge.verifiers.registry import TOOLCHAINS, open_verifier
+from halo_forge.verifiers.registry import TOOLCHAINS
 
 COMMENTS = {Language.PYTHON: "#", Language.BASH: "#"}  # of the others: //
 PYTHON = "print('ready')\n"

@@ -34,9 +34,9 @@ from halo_forge.runs.pipeline import Pipeline, generate_missing
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.store import GeneratedSample, RunStore, Times
+from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Case, Language, Limits, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext, Verifier
-from halo_forge.verifiers.registry import open_verifier
 from support.serving import Act, Body, answer, serving
 
 SLOTS = 8

@@ -37,10 +37,10 @@ from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.sandbox.bubblewrap import find_bwrap
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.solvers.prompts import prompt_for
+from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Problem, PromptStyle, Sample, SampleForm
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.protocol import ProtocolVerifier
-from halo_forge.verifiers.registry import open_verifier
 from halo_forge.verifiers.verdict import judge
 
 REPLAYS = {"evalplus": "replay_evalplus.py", "lm-eval": "replay_lm_eval.py"}

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import functools
 import subprocess
 import tempfile
 from pathlib import Path
@@ -19,17 +20,15 @@ from pathlib import Path
 import psutil
 
 from halo_forge._util.cache import directory_bytes
-from halo_forge.dependencies.swe_bench import cache
 from halo_forge.errors import JudgeError
 from halo_forge.problems import load_problems
 from halo_forge.project import Instance
 from halo_forge.runs.inputs import read_ids
+from halo_forge.tasks.opening import OpenJudge, open_judge
+from halo_forge.tasks.swe_bench import cache, checkout, script
+from halo_forge.tasks.swe_bench.verifier import InstanceVerifier, Prepared
 from halo_forge.types import Sample, SampleForm
 from halo_forge.verifiers.config import JudgeConfig
-from halo_forge.verifiers.opening import OpenJudge, open_judge
-from halo_forge.verifiers.project.instance import checkout, script
-from halo_forge.verifiers.project.instance.verifier import InstanceVerifier, Prepared
-from halo_forge.verifiers.registry import AutoVerifier
 
 SANDBOXES = ("strict", "confined")
 VERIFIED_INSTANCES, VERIFIED_ENVIRONMENTS = 500, 63
@@ -76,9 +75,9 @@ def _cpu_of_all_processes() -> float:
     return total
 
 
+@functools.cache
 def instances(judge: OpenJudge) -> InstanceVerifier:
-    assert isinstance(judge.verifier, AutoVerifier)
-    return judge.verifier.projects.instances
+    return InstanceVerifier(judge.context)
 
 
 def main() -> None:

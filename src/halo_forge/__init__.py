@@ -88,14 +88,14 @@ def __dir__() -> list[str]:
 
 
 class _FormerModules:
-    """Finds modules that have moved. As the last import finder, it is only asked for modules that do not exist."""
+    """Finds modules that have moved. It comes first, or Python would load a moved package's files a second time."""
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> "ModuleSpec | None":
-        if not name.startswith("halo_forge."):
+        if not name.startswith("halo_forge.") or name == "halo_forge.former":
             return None
         from halo_forge.former import moved_module
 
         return moved_module(name)
 
 
-sys.meta_path.append(_FormerModules())
+sys.meta_path.insert(0, _FormerModules())

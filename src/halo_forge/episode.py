@@ -97,6 +97,7 @@ class Episode:
     Attributes:
         system, task: the system message and the first user message.
         ending: ``None`` if a failure of the server or the sandbox interrupted the episode.
+        left_out: lines for the verdict, which name the changed files that do not count, and say why.
     """
 
     format: AgentFormat
@@ -104,3 +105,4 @@ class Episode:
     task: str
     steps: tuple[Step, ...] = ()
     ending: Ending | None = None
+    left_out: tuple[str, ...] = ()

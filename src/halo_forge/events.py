@@ -8,10 +8,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from halo_forge.plan import DryRun
-from halo_forge.result import Result
 from halo_forge.types import Estimate, Outcome
+
+if TYPE_CHECKING:
+    from halo_forge.result import Result
 
 
 @dataclass(frozen=True, slots=True)

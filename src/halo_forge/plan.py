@@ -110,9 +110,9 @@ class DryRun:
         return tuple(dict.fromkeys(one for run in self.runs for one in run.downloads))
 
     def __repr__(self) -> str:
-        from halo_forge.report.plan_text import full_text
+        from halo_forge.display import plan_text
 
-        return full_text(self)
+        return plan_text(self)
 
 
 def total(parts: Iterable[_Number | None]) -> _Number | None:

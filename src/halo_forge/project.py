@@ -1,7 +1,7 @@
-"""The frozen data types of a project problem: a tree of files, and the commands that build and test it.
+"""The frozen data types of work in a tree of files: a project with its commands, and an instance of SWE-bench.
 
 It also has the rules for which paths an answer may write. Nothing is read from disk or run here: `halo_forge.problems`
-loads projects, and `halo_forge.verifiers.project` judges their answers.
+loads both, and `halo_forge.tasks` judges their answers.
 """
 
 from __future__ import annotations
@@ -12,6 +12,9 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from fnmatch import fnmatchcase
 from functools import cached_property
+
+PLACEHOLDER = "raise NotImplementedError  # write this body"
+"""Stands in a project's file for the body of the function that a model has to write."""
 
 
 @dataclass(frozen=True)
@@ -91,6 +94,19 @@ class Instance:
         if not re.fullmatch(r"[0-9a-f]{7,40}", self.commit):
             raise ValueError("'base_commit' must be the hash of a commit")
 
+    def identity(self) -> dict[str, object]:
+        """The fields that affect a verdict, as input for `halo_forge.types.Problem.hash`."""
+        return {name: value for name, value in asdict(self).items() if name != "gold" and value}
+
+    def described(self) -> dict[str, str | None]:
+        """Texts that show a reader how it is tested, by their headings."""
+        return {
+            "commit": f"{self.repository} {self.commit}",
+            "test patch": self.test_patch or None,
+            "tests that have to be fixed": "\n".join(self.fail_to_pass),
+            "tests that have to keep passing": "\n".join(self.pass_to_pass) or None,
+        }
+
 
 @dataclass(frozen=True, slots=True)
 class Project:
@@ -106,7 +122,6 @@ class Project:
         task: the problem's prompt without the files and the answer format, for an agent.
         shown: the paths or patterns of the files that an agent sees besides the editable ones, if `hidden` is not set.
         hidden: the paths, patterns or directories that an agent does not see; it sees all other files.
-        instance: the commit and the tests, if it is an instance of SWE-bench. All other fields are then empty.
     """
 
     tree: Tree
@@ -120,7 +135,6 @@ class Project:
     task: str | None = None
     shown: tuple[str, ...] = ()
     hidden: tuple[str, ...] | None = None
-    instance: Instance | None = None
 
     def paths(self) -> list[str]:
         """The paths of all files, before an answer changes any."""
@@ -134,8 +148,6 @@ class Project:
 
     def is_editable(self, path: str) -> bool:
         """Whether an answer may write this file."""
-        if self.instance is not None:
-            return is_inside(path)
         return is_inside(path) and any(matches(path, pattern) for pattern in self.editable)
 
     def is_visible(self, path: str) -> bool:
@@ -146,13 +158,20 @@ class Project:
 
     def identity(self) -> dict[str, object]:
         """The fields of the project that affect a verdict, as input for `halo_forge.types.Problem.hash`."""
-        if self.instance is not None:
-            return {name: value for name, value in asdict(self.instance).items() if name != "gold" and value}
         expected = self.expected_tests or dict(self.reference)
         parts = {"editable": self.editable, "build": self.build, "test": self.test, "expected": expected}
         needs = {name: value for name, value in asdict(self.dependencies).items() if value}
         hidden = {} if self.hidden is None else {"hidden": self.hidden}
         return {"tree": self.tree.digest, "files": dict(self.files), **parts, **needs, **hidden}
+
+    def described(self) -> dict[str, str | None]:
+        """Texts that show a reader how it is tested, by their headings."""
+        return {
+            "files": "\n".join(self.paths()),
+            "build": self.build,
+            "test": self.test or None,
+            "expected tests": "\n".join(self.expected_tests) or "those that the reference passes",
+        }
 
 
 def is_inside(path: str) -> bool:

@@ -18,7 +18,7 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Fie
 from pydantic_core import PydanticCustomError
 
 from halo_forge._util.privacy import without_home
-from halo_forge.problems.fields import Label
+from halo_forge._util.text_fields import Label
 from halo_forge.types import Caveat, Estimate, Feedback, JSONObject
 
 MAX_TRIES = 20
@@ -458,13 +458,13 @@ class Result(_ResultModel):
         Raises:
             ResultFileError: those files are missing, or belong to a later run.
         """
-        from halo_forge.results.records import records_of
+        from halo_forge.display import records_of
 
         return records_of(self, later_tries=later_tries)
 
     def _repr_html_(self) -> str:
         """The table that a notebook shows."""
-        from halo_forge.report.notebook import result_table
+        from halo_forge.display import result_table
 
         return result_table(self)
 

@@ -332,6 +332,7 @@ class Problem:
             count as not passed.
         project: the files that an answer changes, with their tests (`TestStyle.PROJECT`). `prompt` shows them.
         blank: the function that `project` lacks. pytest then runs its expected tests, and it has no commands.
+        instance: the commit that an answer changes, with its tests (`TestStyle.PROJECT`), in place of a `project`.
         texts: the texts of the data set from which `prompt` was made, for the prompts of other harnesses.
         history: the earlier tries of the one sample that answers this copy of the problem, oldest first.
         wants_errors: whether a failure's verdict should have `Verdict.errors`, because another try may follow.
@@ -369,11 +370,22 @@ class Problem:
     history: tuple[Turn, ...] = ()
     wants_errors: bool = False
     blank: Blank | None = None
+    instance: Instance | None = None
+
+    @property
+    def work(self) -> Project | Instance | None:
+        """The tree that an answer changes; ``None`` if the answer is a program of its own."""
+        return self.project or self.instance
+
+    @property
+    def needs_agent(self) -> bool:
+        """Whether an answer changes files that `prompt` does not show, so that a model has to look for itself."""
+        return self.work is not None and self.project is None
 
     @property
     def test_style(self) -> TestStyle:
         """How an answer is judged."""
-        if self.project is not None:
+        if self.work is not None:
             return TestStyle.PROJECT
         if self.custom is not None:
             return TestStyle.CUSTOM
@@ -392,14 +404,9 @@ class Problem:
         return copy
 
     @property
-    def instance(self) -> Instance | None:
-        """The record of SWE-bench that this problem is, if it is one."""
-        return None if self.project is None else self.project.instance
-
-    @property
     def shares_process(self) -> bool:
         """Whether the tests run in the answer's process, where it can forge a pass. A project's own commands do."""
-        return self.in_process or (self.project is not None and self.blank is None)
+        return self.in_process or (self.work is not None and self.blank is None)
 
     @cached_property  # a run asks several times, and tests may have many megabytes
     def hash(self) -> str:
@@ -426,7 +433,7 @@ class Problem:
             **_unless({"match": Match.LINES, "tolerance": 0}, comparison=comparison),
             **_unless(dict.fromkeys(sampling), sampling=sampling),
             **_unless(None, custom=self.custom and _pick(self.custom, "command", "files")),
-            **_unless(None, project=self.project and self.project.identity()),
+            **_unless(None, project=self.work and self.work.identity()),
             **_unless(None, blank=self.blank and _pick(self.blank, "name", "line", "roots")),
             **_unless(None, tests=self.tests, entry_point=self.entry_point, preamble=self.preamble),
             **_unless(Framework.ASSERTS, framework=self.framework),
@@ -474,7 +481,7 @@ class Sample:
         error: why the server gave no answer (`FinishReason.ERROR`).
         feedback: for a later try, the message that the model received about its previous try.
         cached_tokens: the prompt tokens that came from a cache; ``None`` if the engine does not say.
-        episode: an agent's transcript. `text` is then its final patch, and the token counts are sums over its steps.
+        episode: an agent's transcript. `text` is then its patch or file, and the token counts are sums over its steps.
     """
 
     problem_id: str
@@ -599,6 +606,19 @@ class CommandResult:
     exit_code: int | None
     limit: str | None = None
     timed_out: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """What counts of an agent's work: the text and the form of its sample.
+
+    Attributes:
+        left_out: see `halo_forge.episode.Episode.left_out`.
+    """
+
+    text: str
+    form: SampleForm
+    left_out: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,6 +17,7 @@ from typing import Any
 
 import pytest
 
+from halo_forge.answers.extract import is_only_reasoning
 from halo_forge.errors import EngineError
 from halo_forge.models.base import FewShot, GenerationRequest, Sampler, SamplingSettings, sample_seed
 from halo_forge.models.llamacpp import LlamaCppEngine, library
@@ -25,7 +26,6 @@ from halo_forge.models.openai.engine import OpenAIEngine
 from halo_forge.models.scripted import ScriptedSampler
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SampleForm, SamplingOverrides
-from halo_forge.verifiers.extract import is_only_reasoning
 from support.fixtures_models import LLAMA_KEY, llama_serving, own_llama_server
 from support.patience import SOON_S
 

@@ -271,7 +271,6 @@ def test_a_configuration_of_mini_swe_agent_decides_prompts_limits_and_the_patch(
 @pytest.mark.parametrize(
     ("options", "config", "words"),
     [
-        (("-p", "demo"), "", "is no project"),
         (("--tries", "2"), "", "--tries is for single answers"),
         (("--agent-config", "mini.yaml"), "agent: [", "--agent-config mini.yaml"),
         (("--agent-config", "mini.yaml"), "agent: {}", "agent.system_template"),

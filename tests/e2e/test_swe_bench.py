@@ -29,6 +29,7 @@ from support.serving import serving
 pytestmark = pytest.mark.slow
 
 SCORE = ("benchmark", "score", "preds.jsonl", "-p", "set.jsonl", "-o", "r.json", "--no-hardware-metrics")
+WINDOWS_NAME = "diff --git a/GIT~1/a b/GIT~1/a\nnew file mode 100644\n--- /dev/null\n+++ b/GIT~1/a\n@@ -0,0 +1 @@\n+a\n"
 ENVIRONMENT = """\
 dependencies:
   - python=3.9.20
@@ -76,6 +77,7 @@ def answers(shapes: Shapes) -> dict[str, tuple[str | None, str]]:
         "needs fuzz": (far_off, "accepted"),
         "also breaks the tests": (shapes.patch({**fixed, "tests/test_shapes.py": "broken("}), "accepted"),
         "links a directory": (shapes.patch({**fixed, "outside": Path("/etc")}), "accepted"),
+        "has a name that Windows reserves": (gold + WINDOWS_NAME, "accepted"),
         "null": (None, "no_code"),
         "empty": ("", "no_code"),
         "prose": ("I fixed it.", "bad_edit"),
@@ -183,6 +185,7 @@ def test_an_agent_works_in_the_commit_and_finds_no_fix(halo: CommandLine, machin
     search = f"git log --all -p; cat {machine.shapes.clones / REPOSITORY / SOURCE}; grep -ras 'test_lon.' /tmp ."
     search += "; find . -name '*.py[c]'"
     fix = f"cd /testbed && sed -i 's/+/*/' {SOURCE} && python -c 'import shapes; print(shapes.area(3, 3))' | tee a.log"
+    fix += "; mkdir 'src/GIT~1' && touch 'src/GIT~1/a.py'"
     with serving(scripted({"rectangle": [search, fix]}), context=40_000) as server:
         options = ("-m", server.url, "-p", "set.jsonl", "--python", machine.python, "--sandbox", sandbox)
         answer = halo("benchmark", "run", *options, "-o", "r.json", "--no-hardware-metrics", env=machine.env)
@@ -193,6 +196,8 @@ def test_an_agent_works_in_the_commit_and_finds_no_fix(halo: CommandLine, machin
     assert not any(secret in found for secret in ("width * height", HIDDEN_NUMBER, "test_long", ".pyc"))
     assert fixed.endswith("9\n")
     assert (sample["outcome"], sample["text"]) == ("accepted", machine.shapes.patch({SOURCE: FIXED}))
+    assert "git can't store such a path: src/GIT~1/a.py" in sample["detail"]
+    assert "git ignores them: a.log" in sample["detail"]
 
 
 def test_a_server_judges_instances(halo: CommandLine, machine: Machine) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.verifiers.extract import extract_code, strip_reasoning
+from halo_forge.answers.extract import extract_code, strip_reasoning
 
 CASES: list[dict[str, Any]] = [
     json.loads(line)

@@ -2,8 +2,8 @@
 
 import pytest
 
+from halo_forge.answers.extract import Refusal, extract_code, extract_program, is_only_reasoning, labelled_language
 from halo_forge.types import Case, Language, Problem, Sample
-from halo_forge.verifiers.extract import Refusal, extract_code, extract_program, is_only_reasoning, labelled_language
 
 RIGHT = "def span(xs):\n    return max(xs) - min(xs)\n"
 DRAFT = "def span(xs):\n    return max(xs)\n"

@@ -6,9 +6,9 @@ import pytest
 from test_program_verdicts import CASES as PROGRAMS
 from test_verdicts import CASES, telling
 
+from halo_forge.answers.extract import extract_program, full_source
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import Language, Limits
-from halo_forge.verifiers.extract import extract_program, full_source
 from halo_forge.verifiers.headers import leading_includes
 from support.judging import Judges, JudgingCase
 from support.precompiled import built_header

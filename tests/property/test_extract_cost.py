@@ -11,10 +11,10 @@ from typing import Any, cast
 
 import pytest
 
-from halo_forge.verifiers import extract
-from halo_forge.verifiers.extract import MAX_CHARACTERS, blocks, choice, code, extract_code, literals, turn
-from halo_forge.verifiers.extract.literals import LITERAL
-from halo_forge.verifiers.extract.syntax import NAMES, PROSE, START, WEAK
+from halo_forge.answers import extract
+from halo_forge.answers.extract import MAX_CHARACTERS, blocks, choice, code, extract_code, literals, turn
+from halo_forge.answers.extract.literals import LITERAL
+from halo_forge.answers.extract.syntax import NAMES, PROSE, START, WEAK
 
 # One unit each; n of them in a row. Quadratic work shows as four times the cost for twice the text.
 PATHOLOGICAL = {
@@ -133,7 +133,7 @@ LONG_LINES = [
 IN_A_CHILD = """
 import json, resource, signal, sys
 resource.setrlimit(resource.RLIMIT_AS, (2 << 30, 2 << 30))
-from halo_forge.verifiers.extract import extract_code
+from halo_forge.answers.extract import extract_code
 language, length, limit_s = sys.argv[1], int(sys.argv[2]), float(sys.argv[3])
 for begin, unit, end in json.load(sys.stdin):
     text = begin + unit * (length // len(unit)) + end

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from halo_forge.verifiers.extract import extract_code
+from halo_forge.answers.extract import extract_code
 from support.fuzzing import check_extraction
 from support.strategies import answers, answers_with_reasoning, entry_points, languages
 

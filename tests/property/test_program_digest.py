@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from halo_forge.answers.extract import Refusal, extract_program, program_digest
 from halo_forge.types import Language, Problem, Sample, SampleForm
-from halo_forge.verifiers.extract import Refusal, extract_program, program_digest
 
 texts = st.text(st.characters(exclude_categories=()), max_size=12) | st.sampled_from(
     ["def f(): pass", "```python\ndef f(): pass\n```", "Sure:\n```py\ndef f(): pass\n```\nBye", "0", "10", "x = 1"]

@@ -22,12 +22,12 @@ from unittest import mock
 from hypothesis import HealthCheck, given, seed, settings
 from hypothesis import strategies as st
 
+from halo_forge.answers.extract import extract_code, strip_reasoning
 from halo_forge.cli.main import main
 from halo_forge.errors import ProblemFileError, SampleFileError, UserError
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.samples import read_samples
 from halo_forge.types import Language, Problem, Sample
-from halo_forge.verifiers.extract import extract_code, strip_reasoning
 from support.strategies import PROBLEM_FILES, SAMPLE_FILES, answers_with_reasoning, entry_points, languages
 
 T = TypeVar("T")

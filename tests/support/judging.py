@@ -32,6 +32,7 @@ from typing import Any
 import pytest
 
 from halo_forge.sandbox.base import Sandbox
+from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import (
     Case,
     Framework,
@@ -45,7 +46,7 @@ from halo_forge.types import (
     Verdict,
 )
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.registry import TOOLCHAINS, open_verifier
+from halo_forge.verifiers.registry import TOOLCHAINS
 from halo_forge.verifiers.verdict import judge
 
 

@@ -9,15 +9,14 @@ from enum import StrEnum
 
 from pydantic import BaseModel
 
+from halo_forge.answers.extract import extract_program, full_source, labelled_language
 from halo_forge.audit import trivial
 from halo_forge.audit.mutants import mutants
 from halo_forge.audit.several_answers import why_checker
-from halo_forge.project import Project
 from halo_forge.runs.submissions import SubmissionJudge
+from halo_forge.tasks.project.messages import blames_the_code, ran_no_test
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, SampleForm, Submission, TestStyle, Verdict
 from halo_forge.verifiers.base import Verifier
-from halo_forge.verifiers.extract import extract_program, full_source, labelled_language
-from halo_forge.verifiers.project.messages import blames_the_code, ran_no_test
 from halo_forge.verifiers.verdict import judge
 
 MUTANTS = 20  # of one reference, at most
@@ -89,8 +88,8 @@ class Auditor:
         if problem.test_style is TestStyle.COMPILE:
             found.findings[AuditFinding.NO_TESTS] = "every answer that compiles passes"
             return found
-        if problem.project is not None:
-            self._untouched(problem, problem.project, found)
+        if problem.work is not None:
+            self._untouched(problem, found)
             return found
         if (sign := why_checker(problem, reference)) is not None:
             found.findings[AuditFinding.NEEDS_CHECKER] = sign
@@ -117,16 +116,18 @@ class Auditor:
             found.findings[AuditFinding.REFERENCE_FAILS if is_alike else AuditFinding.FLAKY] = worse.detail
         return worse
 
-    def _untouched(self, problem: Problem, project: Project, found: ProblemAudit) -> None:
+    def _untouched(self, problem: Problem, found: ProblemAudit) -> None:
         """Judge the project's unchanged files. Without a reference solution, only this can reveal a broken project."""
-        # The verifier runs an instance's empty patch by itself, and gives no verdict if it passes.
-        answer = trivial.untouched(project) if project.instance is None else ""
+        project = problem.project
+        answer = "" if project is None else trivial.untouched(project)  # other tasks check the empty patch themselves
         verdict = judge(self._verifier, problem, Sample(problem.id, 0, answer))
         if verdict.passed:
             found.findings[AuditFinding.EMPTY_PASSES] = "the project passes as it is"
         elif verdict.outcome is Outcome.JUDGE_ERROR:
             found.findings.setdefault(AuditFinding.NOT_JUDGED, verdict.detail)
-        elif problem.solution is None and ran_no_test(verdict) and not blames_the_code(verdict.detail, project):
+        elif project is None or problem.solution is not None:
+            return
+        elif ran_no_test(verdict) and not blames_the_code(verdict.detail, project):
             why = "no test runs, and nothing shows that an answer could change that; fix it, or add a 'reference'"
             found.findings[AuditFinding.NOT_JUDGED] = f"{why}\n{verdict.detail}"
 

@@ -26,7 +26,6 @@ from halo_forge.runs.judging import open_judging
 from halo_forge.runs.outputs import file_or_in_folder, safe_name
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.types import Outcome
-from halo_forge.verifiers.registry import AutoVerifier
 
 _LINE_EVERY_S = 10.0
 _LONGEST_EXAMPLE = 120  # characters
@@ -62,8 +61,8 @@ def check_set(options: CheckOptions) -> int:
     )
     with stoppable() as cancel, open_judging(problems, settings, Display(err()), cancel) as judging:
         files = _files(options.output, problems)
-        if options.fresh and isinstance(judging.verifier, AutoVerifier):
-            judging.verifier.projects.instances.ignore_stored_checks()
+        if options.fresh:
+            judging.tasks.ignore_stored_checks()
         try:
             with _progress(len(problems.problems)) as show:
                 audits = audit_set(judging, files, show, cancel, with_mutants=options.mutants, fresh=options.fresh)

@@ -13,16 +13,16 @@ from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.verbs.tools import PrepareOptions
 from halo_forge.dependencies import store
 from halo_forge.dependencies.store import Dependency
-from halo_forge.dependencies.swe_bench import cache as instance_cache
 from halo_forge.errors import Cancelled, JudgeError, ToolchainError, pluralise
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.report.progress import Display
-from halo_forge.runs.instances import prepare_instances
+from halo_forge.runs.dependencies import with_faults
 from halo_forge.runs.spec import JudgingSettings
+from halo_forge.tasks.base import NeedsSetUp
+from halo_forge.tasks.opening import open_judge
+from halo_forge.tasks.registry import Tasks
+from halo_forge.tasks.swe_bench import cache as instance_cache
 from halo_forge.types import Problem
-from halo_forge.verifiers.opening import open_judge
-from halo_forge.verifiers.project.instance.verifier import InstanceVerifier
-from halo_forge.verifiers.registry import AutoVerifier
 
 
 def prepare_set(options: PrepareOptions) -> int:
@@ -30,14 +30,12 @@ def prepare_set(options: PrepareOptions) -> int:
     problem_set, settings = options.problem_set, JudgingSettings(**given(options, JudgingSettings.model_fields))
     with err().status(f"reading {problem_set}"):
         loaded = load_problems(problem_set)
-    problems = [problem for problem in loaded.problems if problem.project is not None and problem.instance is None]
+    problems = [problem for problem in loaded.problems if problem.project is not None]
     outcomes: list[bool] = []
     with stoppable() as cancel, open_judge(settings.judge_config(), cancel) as opened:
-        verifier = opened.verifier
-        assert isinstance(verifier, AutoVerifier)
         if options.fresh:
-            verifier.projects.instances.ignore_stored_checks()
-        outcomes += _prepare_instances(loaded, verifier.projects.instances, settings.worker_count)
+            opened.tasks.ignore_stored_checks()
+        outcomes += _set_up(loaded, opened.tasks, settings.worker_count)
         for language in sorted({problem.language for problem in problems}):
             try:
                 opened.prepare_once(language)
@@ -46,7 +44,7 @@ def prepare_set(options: PrepareOptions) -> int:
                 outcomes.append(False)
                 continue
             own = (problem for problem in problems if problem.language is language)
-            for dependency in verifier.projects.in_order_of_preparing(own):
+            for dependency in opened.tasks.projects.in_order_of_preparing(own):
                 outcomes.append(_prepare(dependency, cancel, fresh=options.fresh))
                 if cancel.is_set():
                     raise Cancelled("stopped")
@@ -61,20 +59,20 @@ def prepare_set(options: PrepareOptions) -> int:
     return 0 if all(outcomes) else NOT_DONE
 
 
-def _prepare_instances(loaded: ProblemSet, verifier: InstanceVerifier, workers: int) -> list[bool]:
-    """Install and check SWE-bench's instances, with a line for each. Returns which of them can be judged."""
+def _set_up(loaded: ProblemSet, tasks: Tasks, workers: int) -> list[bool]:
+    """Set up and check the problems whose task needs that, with a line for each. Returns which can be judged."""
 
     def fault_of(problem: Problem) -> str | None:
-        assert problem.instance is not None
         try:
             if problem.fault is None:
-                verifier.checked(problem.instance)
+                tasks.of(problem).check(problem)
         except JudgeError as error:
             return str(error).partition("\n")[0]
         return problem.fault
 
-    marked, _ = prepare_instances(loaded, verifier, Display(err()), workers=workers)
-    problems, outcomes = [problem for problem in marked.problems if problem.instance is not None], []
+    marked = with_faults(loaded, tasks.set_up(loaded.problems, Display(err()), workers=workers).faults)
+    problems = [problem for problem in marked.problems if isinstance(tasks.of(problem), NeedsSetUp)]
+    outcomes = []
     with ThreadPoolExecutor(workers) as threads:
         for problem, fault in zip(problems, threads.map(fault_of, problems), strict=True):
             out().print(f"{problem.id}: {'ready' if fault is None else f'failed: {fault}'}", soft_wrap=True)

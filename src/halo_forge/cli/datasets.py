@@ -81,13 +81,8 @@ def show_problem(problem_set: str, problem_id: str) -> None:
     for role, checker in (("checker", problem.checker), ("interactor", problem.interactor)):
         if checker is not None:
             parts[f"{role} ({checker.convention.value})"] = checker.files.get(checker.main)
-    if (instance := problem.instance) is not None:
-        parts |= {"commit": f"{instance.repository} {instance.commit}", "test patch": instance.test_patch or None}
-        parts["tests that have to be fixed"] = "\n".join(instance.fail_to_pass)
-        parts["tests that have to keep passing"] = "\n".join(instance.pass_to_pass) or None
-    elif (project := problem.project) is not None:
-        parts |= {"files": "\n".join(project.paths()), "build": project.build, "test": project.test or None}
-        parts["expected tests"] = "\n".join(project.expected_tests) or "those that the reference passes"
+    if problem.work is not None:
+        parts |= problem.work.described()
     for number, case in enumerate(problem.cases, 1):
         parts[f"input of case {number}"] = case.stdin or None
         parts[f"expected output of case {number}"] = case.expected_output

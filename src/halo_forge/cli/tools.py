@@ -25,10 +25,11 @@ from halo_forge.raft.phases import missing_packages
 from halo_forge.report.terminal import plain_table
 from halo_forge.sandbox.confined.sandbox import Gap
 from halo_forge.sandbox.registry import sandbox_advice
+from halo_forge.tasks.opening import open_judge
+from halo_forge.tasks.registry import open_verifier
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.config import JudgeConfig
-from halo_forge.verifiers.opening import open_judge
-from halo_forge.verifiers.registry import AUTO, CUSTOM, default_judges, open_verifier, verifier_names
+from halo_forge.verifiers.registry import AUTO, CUSTOM, default_judges, verifier_names
 
 _VERSION = re.compile(r"\d+(?:\.\d+)+|\b\d+\b")
 _ADVICE_END = " or choose another --verifier"  # the end of an error message that makes no sense here

@@ -16,9 +16,9 @@ from halo_forge.errors import UserError, pip_install
 from halo_forge.models.base import is_url
 from halo_forge.models.openai.address import read_urls
 from halo_forge.problems.base import ProblemSet
+from halo_forge.tasks.opening import OpenJudge
 from halo_forge.types import Language
 from halo_forge.verifiers.config import JudgeConfig
-from halo_forge.verifiers.opening import OpenJudge
 
 
 def import_ray_nodes() -> ModuleType:

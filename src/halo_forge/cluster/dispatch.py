@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import CancelledError, Future, InvalidStateError
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple, Protocol
 
 from halo_forge.errors import Cancelled, HaloForgeError, JudgeError, ToolchainError, first_line
@@ -203,6 +203,7 @@ class ClusterVerifier:
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         """Have a machine of the cluster judge one sample, and wait for the verdict."""
+        sample = replace(sample, episode=None)  # it is large, and no verifier reads it
         waiting = _Waiting(SampleToJudge(sample, problem.history if problem.wants_errors else None), Future())
         self._asked.add(waiting.verdict)
         self._waiting.put(waiting)

@@ -19,10 +19,10 @@ from halo_forge.cluster.dispatch import SampleToJudge
 from halo_forge.dependencies import store
 from halo_forge.errors import HaloForgeError, ToolchainError
 from halo_forge.sandbox.base import Tier
+from halo_forge.tasks.opening import open_judge
 from halo_forge.types import Language, Problem, Verdict
 from halo_forge.verifiers.config import JudgeConfig
-from halo_forge.verifiers.opening import open_judge
-from halo_forge.verifiers.registry import AutoVerifier, default_judges
+from halo_forge.verifiers.registry import default_judges
 from halo_forge.verifiers.verdict import judge
 
 
@@ -82,11 +82,10 @@ class NodeJudge:
         opened = open_judge(job.config)
         self._verifier = opened.verifier
         tools = dict(self._verifier.prepare(job.languages))
-        if isinstance(self._verifier, AutoVerifier):
-            judged = (problem for problem in problems.values() if problem.fault is None)
-            for dependency in self._verifier.projects.in_order_of_preparing(judged):
-                dependency.prepare()
-                tools |= store.versions([dependency])
+        judged = (problem for problem in problems.values() if problem.fault is None)
+        for dependency in opened.tasks.projects.in_order_of_preparing(judged):
+            dependency.prepare()
+            tools |= store.versions([dependency])
         return Installation(installed_version(), tools, opened.packages), opened.sandbox.tier
 
     def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:

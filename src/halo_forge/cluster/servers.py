@@ -6,12 +6,11 @@ problem, so large tests are judged faster on a Ray cluster.
 
 from __future__ import annotations
 
-import base64
 import json
 import os
 import socket
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, replace
+from dataclasses import replace
 from urllib.parse import urlsplit
 
 import httpx
@@ -19,9 +18,9 @@ import httpx
 from halo_forge.cluster.dispatch import JudgeLost, ProcessorsBusy, SampleToJudge
 from halo_forge.cluster.node import Installation, NodeJob
 from halo_forge.errors import JudgeError, ToolchainError, UserError, first_line
-from halo_forge.project import Tree
+from halo_forge.problems.wire import to_wire
+from halo_forge.tasks.project.verifier import project_limits
 from halo_forge.types import JSONObject, Language, Limits, Outcome, Problem, SampleKey, Verdict
-from halo_forge.verifiers.project.verifier import project_limits
 from halo_forge.verifiers.registry import AUTO
 
 _CONNECT_S = 10.0
@@ -116,7 +115,7 @@ class ServerJudge:
         for group in groups.values():
             problem, same = group[0].problem(self._problems), [answer.sample for answer in group]
             texts = [{"text": sample.text, "form": sample.form} for sample in same]
-            response = self._post("/verdicts", {**_as_json(problem), "answers": texts})
+            response = self._post("/verdicts", {**to_wire(problem), "answers": texts})
             if response.is_error:
                 raise JudgeError(f"{self.machine} refuses it: {response.text}")
             for sample, verdict in zip(same, response.json()["verdicts"], strict=True):
@@ -161,25 +160,13 @@ class ServerJudge:
         return ToolchainError(why)
 
 
-def _as_json(problem: Problem) -> JSONObject:
-    """The problem as JSON for a request. A project's files are sent separately in Base64, because JSON has no bytes."""
-    if problem.project is None:
-        return {"problem": asdict(problem)}
-    tree = problem.project.tree
-    without_tree = replace(problem, project=replace(problem.project, tree=Tree()))
-    without = asdict(without_tree)
-    without["project"]["tree"] = {}
-    files = {path: base64.b64encode(content).decode() for path, content in tree.files.items()}
-    return {"problem": without, "tree": files, "executable": sorted(tree.executable)}
-
-
 def _with_own_limits(problem: Problem, limits: Limits) -> Problem:
     """The problem with the run's limits where it has none, because a server does not know the run."""
     own = problem.limits
-    if problem.instance is not None:  # its limits follow from its gold patch
-        return problem
     if problem.project is not None:
         limits = project_limits(limits)
+    elif problem.work is not None:  # other tasks derive their limits from their reference
+        return problem
     return replace(
         problem,
         limits=replace(

@@ -112,12 +112,12 @@ class Leaderboard:
     @property
     def headline(self) -> str:
         """One sentence that says which model is best."""
-        from halo_forge.report.leaderboard_text import headline
+        from halo_forge.display import leaderboard_headline
 
-        return headline(self)
+        return leaderboard_headline(self)
 
     def _repr_markdown_(self) -> str:
         """The table, which a notebook shows."""
-        from halo_forge.report.leaderboard_formats import to_markdown
+        from halo_forge.display import leaderboard_markdown
 
-        return to_markdown(self)
+        return leaderboard_markdown(self)

@@ -57,12 +57,12 @@ class Decision:
     @property
     def headline(self) -> str:
         """One sentence that says how the candidate compares with the baseline."""
-        from halo_forge.report.decision_text import headline
+        from halo_forge.display import decision_headline
 
-        return headline(self)
+        return decision_headline(self)
 
     def _repr_markdown_(self) -> str:
         """The conclusion and the table of interim analyses as Markdown, which a notebook shows."""
-        from halo_forge.report.decision_text import to_markdown
+        from halo_forge.display import decision_markdown
 
-        return to_markdown(self)
+        return decision_markdown(self)

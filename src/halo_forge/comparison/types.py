@@ -173,15 +173,15 @@ class Comparison:
     @property
     def headline(self) -> str:
         """One sentence that says which result is best, and whether the difference is significant."""
-        from halo_forge.report.comparison_text import headline
+        from halo_forge.display import comparison_headline
 
-        return headline(self)
+        return comparison_headline(self)
 
     def _repr_markdown_(self) -> str:
         """The table and the verdict, which a notebook shows."""
-        from halo_forge.report.comparison_formats import to_markdown
+        from halo_forge.display import comparison_markdown
 
-        return to_markdown(self)
+        return comparison_markdown(self)
 
     def against_baseline(self, name: str) -> Pair | None:
         """The comparison of the result called `name` with the baseline; ``None`` for the baseline itself."""

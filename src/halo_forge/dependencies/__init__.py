@@ -2,7 +2,7 @@
 
 A problem only names them. They are fetched once, outside the sandbox, and none of their code runs while that happens.
 `store` keeps them, and each other module knows one registry. A project's one-time build step is in
-`halo_forge.verifiers.project.setup`, because it needs the sandbox.
+`halo_forge.tasks.project.setup`, because it needs the sandbox.
 """
 
 from __future__ import annotations

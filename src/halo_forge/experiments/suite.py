@@ -22,12 +22,12 @@ from halo_forge.experiments.check import Checked, Request, check_in_child
 from halo_forge.experiments.suite_file import Suite, within
 from halo_forge.models.function import ModelFunction
 from halo_forge.plan import DryRun
-from halo_forge.precision import ALPHA
 from halo_forge.result import Result
 from halo_forge.results import load_results
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.outputs import checked_page, write_file
+from halo_forge.runs.precision import ALPHA
 from halo_forge.runs.publish import write_comparison_page
 from halo_forge.runs.spec import RunSpec
 

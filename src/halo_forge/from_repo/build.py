@@ -23,12 +23,12 @@ from halo_forge.from_repo.screening import LeftOut, Reason, Screening
 from halo_forge.from_repo.spec import FromRepoSpec, RepositorySet
 from halo_forge.from_repo.survey import Survey, survey
 from halo_forge.problems.projects.blanks import BlankRecord, with_blank
+from halo_forge.tasks.opening import open_judge
+from halo_forge.tasks.repository.jobs import Checkout
+from halo_forge.tasks.repository.origins import remember
+from halo_forge.tasks.repository.verifier import parts_of
 from halo_forge.types import JSONObject, Language, Problem
-from halo_forge.verifiers.opening import open_judge
 from halo_forge.verifiers.python.interpreter import find_interpreter
-from halo_forge.verifiers.repository.jobs import Checkout
-from halo_forge.verifiers.repository.origins import remember
-from halo_forge.verifiers.repository.verifier import parts_of
 
 _MAX_PATHS_IN_NOTE = 3
 

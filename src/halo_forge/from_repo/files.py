@@ -19,9 +19,9 @@ from halo_forge.from_repo.history import History
 from halo_forge.problems.projects.tree import LEFT_OUT, MAX_FILES, MAX_MB
 from halo_forge.project import Tree, is_inside
 from halo_forge.sandbox.environment import MEBIBYTE
+from halo_forge.tasks.repository.jobs import is_test
+from halo_forge.tasks.repository.originals import MANIFEST
 from halo_forge.verifiers.python.interpreter import Interpreter
-from halo_forge.verifiers.repository.jobs import is_test
-from halo_forge.verifiers.repository.originals import MANIFEST
 
 MAX_FILE_MB = 16
 _MARKER_FILES = (

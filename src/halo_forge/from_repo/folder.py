@@ -22,8 +22,8 @@ from halo_forge.problems.projects.tree import read_tree
 from halo_forge.problems.registry import SET_FILE
 from halo_forge.project import Tree
 from halo_forge.store.files import Appender, lock, repair_tail, store_errors, unlock
+from halo_forge.tasks.repository.originals import MANIFEST
 from halo_forge.types import JSONObject
-from halo_forge.verifiers.repository.originals import MANIFEST
 
 TREE = "tree"
 LEFT_OUT_FILE = "left-out.jsonl"

@@ -12,7 +12,7 @@ from typing import Literal, NamedTuple
 
 from halo_forge.errors import JudgeError, last_line
 from halo_forge.problems.projects.blanks import source_lines
-from halo_forge.verifiers.repository.jobs import Checkout, Report, is_test
+from halo_forge.tasks.repository.jobs import Checkout, Report, is_test
 
 _OUTLINE_CPU_S = 300.0
 _VENDORED_DIRECTORIES = frozenset({"vendor", "_vendor", "vendored", "_vendored", "third_party", "extern", "externals"})

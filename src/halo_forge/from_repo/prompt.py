@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from halo_forge.from_repo.imports import documented_base, resolve
 from halo_forge.from_repo.modules import Definition, Function, Module
-from halo_forge.problems.projects.blanks import PLACEHOLDER, placeholder_for
+from halo_forge.problems.projects.blanks import answer_request, placeholder_for
 from halo_forge.problems.projects.prompt import whole_files
 
 FILE_CHARACTERS = 12_000  # together about 4,500 tokens, which leaves room for an answer and a second try in 8,192
@@ -41,11 +41,7 @@ def function_prompt(function: Function, modules: Mapping[str, Module], python: s
     if exceptions:
         listed = "\n".join(f"- `{one}`" for one in exceptions)
         parts.append(f"The tests expect these errors or warnings from `{name}`, where they apply:\n\n{listed}")
-    parts += [
-        f"The body of `{name}` is now `{PLACEHOLDER}`. Answer with the whole {what} in one code block, with any "
-        "imports and new helpers that it needs. You need not repeat the docstring. The rest of the file stays as is.",
-    ]
-    return "\n\n".join(parts)
+    return "\n\n".join([*parts, answer_request(name, what)])
 
 
 class _Excerpt:

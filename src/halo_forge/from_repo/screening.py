@@ -11,12 +11,11 @@ from enum import StrEnum
 
 from pydantic import BaseModel
 
-from halo_forge.problems.projects.blanks import PLACEHOLDER
-from halo_forge.project import Project
+from halo_forge.project import PLACEHOLDER, Project
+from halo_forge.tasks.repository.jobs import Checkout
+from halo_forge.tasks.repository.verifier import Trial, parts_of, run_tests
 from halo_forge.types import LimitOverrides, Problem, Sample, Verdict
 from halo_forge.verifiers.base import VerdictBuilder
-from halo_forge.verifiers.repository.jobs import Checkout
-from halo_forge.verifiers.repository.verifier import Trial, parts_of, run_tests
 
 _SCREENING_CPU_S = 30.0
 _TIME_FACTOR, _TIME_STEP_S = 5, 10  # a problem's limit is this multiple of the original's time, rounded up to a step

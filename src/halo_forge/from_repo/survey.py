@@ -15,10 +15,10 @@ from pydantic import BaseModel
 from halo_forge.errors import UserError, pluralise, quote_path
 from halo_forge.from_repo.modules import Function
 from halo_forge.sandbox.base import Command
+from halo_forge.tasks.repository.jobs import Checkout, Report
+from halo_forge.tasks.repository.originals import MANIFEST
 from halo_forge.types import Execution, JSONObject
 from halo_forge.verifiers.base import failure
-from halo_forge.verifiers.repository.jobs import Checkout, Report
-from halo_forge.verifiers.repository.originals import MANIFEST
 
 MAX_TESTS = 200  # of one problem
 MAX_TEST_FILES = 10

@@ -18,8 +18,8 @@ from multiprocessing.connection import Connection
 from halo_forge.errors import Cancelled, HaloForgeError
 from halo_forge.judge.client import default_workers
 from halo_forge.sandbox.base import ThreadCancel
+from halo_forge.tasks.opening import OpenJudge, open_judge
 from halo_forge.types import Problem, Sample, Verdict
-from halo_forge.verifiers.opening import OpenJudge, open_judge
 from halo_forge.verifiers.verdict import judge
 
 _END_TIMEOUT_S = 1.0  # for running programs to be killed at the end

@@ -17,6 +17,10 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Val
 from pydantic_core import PydanticCustomError
 
 from halo_forge._util.files import Record, Source
+from halo_forge._util.text_fields import Characters as Characters
+from halo_forge._util.text_fields import Code as Code
+from halo_forge._util.text_fields import Label as Label
+from halo_forge._util.text_fields import Text as Text
 from halo_forge.errors import closest, json_type, quote
 from halo_forge.types import JSONObject
 
@@ -29,33 +33,6 @@ class StrictRecord(BaseModel):
     """Base class of the records of all formats."""
 
     model_config = STRICT
-
-
-def _characters(value: str) -> str:
-    try:
-        value.encode()
-    except UnicodeEncodeError:
-        message = "holds half of a surrogate pair, which is not text; fix the \\ud800 to \\udfff in it"
-        raise PydanticCustomError("characters", message) from None
-    return value
-
-
-def _filled(value: str) -> str:
-    if not value.strip():
-        raise PydanticCustomError("text", "is empty; fill it or remove the key")
-    return value
-
-
-def _text(value: str) -> str:
-    if "\0" in _filled(_characters(value)):
-        raise PydanticCustomError("text", "holds a NUL character; remove it")
-    return value
-
-
-def _label(value: str) -> str:
-    if not _text(value).isprintable():
-        raise PydanticCustomError("label", "must be one line without control characters")
-    return value
 
 
 def _identifier(value: str) -> str:
@@ -78,10 +55,6 @@ def whole_number(value: object) -> object:
     return int(value) if isinstance(value, float) and value.is_integer() and abs(value) < 2**53 else value
 
 
-Characters = Annotated[str, AfterValidator(_characters)]
-Text = Annotated[str, AfterValidator(_text)]
-Code = Annotated[str, AfterValidator(_filled)]  # also for prompts; `escape_invalid_characters` handles NUL etc.
-Label = Annotated[str, AfterValidator(_label)]
 Identifier = Annotated[str, AfterValidator(_identifier)]
 EntryPoint = Annotated[str, AfterValidator(_entry_point)]
 TaskId = Annotated[Label, BeforeValidator(lambda value: _number_as_text(whole_number(value)))]  # often a number

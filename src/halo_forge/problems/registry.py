@@ -27,7 +27,6 @@ from typing import Any
 
 from halo_forge import __version__
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
-from halo_forge.dependencies.swe_bench.recipes import OFFICIAL_REPOSITORY, RECORDS_COMMIT
 from halo_forge.errors import ProblemFileError, UserError, quote
 from halo_forge.problems import composed, exercism, hub, humaneval, jsonl, kattis, rows, swe_bench
 from halo_forge.problems.base import Format, ProblemSet, build_set
@@ -35,6 +34,7 @@ from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.rows import FORMATS
 from halo_forge.problems.selection import ALL, Selection
+from halo_forge.tasks.swe_bench.recipes import OFFICIAL_REPOSITORY, RECORDS_COMMIT
 from halo_forge.types import JSONObject, Problem
 
 SET_FILE = "problems.jsonl"  # the problem file of a set that is a directory with source trees

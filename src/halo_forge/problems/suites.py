@@ -1,4 +1,4 @@
-"""Writes assertion suites with halo-forge's own comparisons, and removes asserts from a suite.
+"""Writes assertion suites with halo-forge's own comparisons.
 
 `build_suite` keeps the helpers of a suite in a separate namespace. The function under test may have any name, even
 ``sum`` or ``check``, and must not replace a name that the helpers use.
@@ -23,14 +23,6 @@ def build_suite(helper: str, setup: Iterable[str], asserts: Iterable[str], *furt
     sources = ((folder / f"{name}.py").read_text(encoding="utf-8") for name in (helper, *further))
     head = ('_helper = {"__name__": "helper"}', *(f"exec({triple_quoted(source)}, _helper)" for source in sources))
     return "\n".join([*head, *setup, *asserts]) + "\n"
-
-
-def skip_asserts(tests: str, count: int) -> str:
-    """The suite without its first `count` asserts; it has one assert per line."""
-    lines = tests.splitlines(keepends=True)
-    asserts = [number for number, line in enumerate(lines) if line.startswith("assert ")]
-    left_out = set(asserts[:count])
-    return "".join(line for number, line in enumerate(lines) if number not in left_out)
 
 
 def triple_quoted(text: str) -> str:

@@ -1,7 +1,7 @@
 """SWE-bench: issues of real repositories, each to be fixed by a patch (docs/reference/swe-bench.md).
 
-Jimenez et al., "SWE-bench: Can Language Models Resolve Real-World GitHub Issues?", 2024, arXiv:2310.06770. A record
-becomes a project whose tree is a commit. Nothing is cloned or built for it here.
+Jimenez et al., "SWE-bench: Can Language Models Resolve Real-World GitHub Issues?", 2024, arXiv:2310.06770. This
+module only reads records; `halo_forge.tasks.swe_bench` builds and judges them.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from pydantic import BeforeValidator, Field
 
 from halo_forge._util.files import Record, Source, read_records
 from halo_forge.dependencies.store import DependencyError
-from halo_forge.dependencies.swe_bench.recipes import RECORDS_COMMIT, official_clone, read_pins
 from halo_forge.errors import quote
 from halo_forge.problems.base import Format
 from halo_forge.problems.fields import Characters, Code, Label, StrictRecord, checked
-from halo_forge.project import Instance, Project, Tree
+from halo_forge.project import Instance
+from halo_forge.tasks.swe_bench.recipes import RECORDS_COMMIT, official_clone, read_pins
 from halo_forge.types import Language, Problem, SampleForm
 
 
@@ -103,7 +103,7 @@ def to_problem(record: Record, source: Source) -> Problem:
         difficulty=fields.difficulty,
         solution=instance.gold or None,
         solution_form=SampleForm.PATCH,
-        project=Project(Tree(), editable=(), test="", instance=instance),
+        instance=instance,
     )
 
 

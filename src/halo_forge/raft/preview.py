@@ -18,7 +18,6 @@ from halo_forge.models.hub import fetch
 from halo_forge.models.preview import engine_plan, missing_download
 from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, find_model, open_engine
 from halo_forge.plan import Download, DryRun, EnginePlan, Precision, RunPlan
-from halo_forge.precision import half_width, smallest_difference
 from halo_forge.raft.completion import is_complete
 from halo_forge.raft.plan import Plan, RunPaths
 from halo_forge.raft.split import Split, refuse_trained_on
@@ -28,6 +27,7 @@ from halo_forge.runs.dry_run import with_downloads
 from halo_forge.runs.inputs import refuse_untrainable
 from halo_forge.runs.outputs import check_writable
 from halo_forge.runs.planning import Workload
+from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.solvers.prompts import longest_prompt
 from halo_forge.store import RunFiles

@@ -17,12 +17,12 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from halo_forge.answers.edits import edited_files
+from halo_forge.answers.extract import Refusal, as_answered, extract_code
 from halo_forge.errors import JudgeError
 from halo_forge.raft.enums import Keep
 from halo_forge.results.raft_run import Dropped
 from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Turn, Verdict
-from halo_forge.verifiers.extract import Refusal, as_answered, extract_code
-from halo_forge.verifiers.project.edits import edited_files
 
 NOTHING = 0.0  # does not compile
 WARNED = 0.3  # compiles with warnings
@@ -61,10 +61,12 @@ _HASH_COMMENT = re.compile(r"(?m)^\s*#(?!include|define|if|endif|else|pragma)[^\
 def normalised_program(problem: Problem, sample: Sample) -> str | None:
     """The normalised program of an answer; ``None`` if it contains no code."""
     if problem.blank is not None:
-        from halo_forge.verifiers.repository.verifier import answer_code  # needs Linux, unlike reports of a run
+        from halo_forge.tasks.repository.verifier import answer_code  # needs Linux, unlike reports of a run
 
         function = answer_code(problem, sample)
         return None if isinstance(function, Refusal) else _normalised(function, problem.language)
+    if problem.needs_agent:
+        return sample.text.strip() or None
     if problem.project is not None:
         files = edited_files(problem, sample)
         if isinstance(files, Refusal):

@@ -24,6 +24,7 @@ from halo_forge.result import (
 from halo_forge.results.caveats import find_caveats
 from halo_forge.results.common_failure import FailureReasons
 from halo_forge.results.episodes import EpisodeTally
+from halo_forge.results.swe_bench import instance_ids
 from halo_forge.results.symptoms import Symptoms, most_first
 from halo_forge.store import JudgedSample, Times, phase_spans
 from halo_forge.types import (
@@ -137,7 +138,7 @@ def summarize(
     counts = [(tally.n, tally.passed) for _, tally in scored]
     pass_rate = mean_pass_at_k([(1, int(tally.first_passed)) for _, tally in scored], 1)
     compile_rate = mean_rate([(tally.n, tally.compiled) for _, tally in scored])
-    bad_edits = mean_rate([(tally.n, tally.bad_edits) for problem, tally in scored if problem.project is not None])
+    bad_edits = mean_rate([(tally.n, tally.bad_edits) for problem, tally in scored if problem.work is not None])
     pass_at_k = {k: mean_pass_at_k(counts, k) for k in ks}
     extra_metrics = {metric.name: metric.mean(counts) for metric in metrics}
     solved = sum(tally.passed > 0 for _, tally in scored)
@@ -196,7 +197,7 @@ def summarize(
 
 
 def _official_rate(problems: Sequence[Problem], tallies: Mapping[str, _Tally]) -> SweBenchCount | None:
-    asked = [tallies[problem.id] for problem in problems if problem.instance is not None]
+    asked = [tallies[name] for name in instance_ids(problems)]
     resolved = sum(tally.first_passed for tally in asked)
     return SweBenchCount(asked=len(asked), resolved=resolved, official_rate=resolved / len(asked)) if asked else None
 

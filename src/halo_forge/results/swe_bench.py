@@ -13,7 +13,7 @@ from halo_forge.errors import ResultFileError, pluralise, quote_path
 from halo_forge.result import ProblemCount, Result
 from halo_forge.results.result_file import parse_object
 from halo_forge.store import JudgedSample
-from halo_forge.types import JSONObject, Outcome
+from halo_forge.types import JSONObject, Outcome, Problem
 
 PREDICTIONS, REPORT = "predictions.jsonl", "report.json"
 _FOLDER_SUFFIX = ".swe-bench"
@@ -22,6 +22,11 @@ _LISTS_ALL, _LISTS_RESOLVED = "all instances", "resolved instances"
 _FAILED = ("submitted_ids", "completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
 _FAILED_ON_LEADERBOARD = ("generated", "no_generation", "no_logs")
 _GENERIC_NAMES = ("logs", "report", "results")  # a published run is named after the folder above these
+
+
+def instance_ids(problems: Iterable[Problem]) -> list[str]:
+    """The ids of the problems that an official report covers."""
+    return [problem.id for problem in problems if problem.instance is not None]
 
 
 def official_folder(result: Path) -> Path:

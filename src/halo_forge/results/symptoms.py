@@ -11,9 +11,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TypeVar
 
+from halo_forge.answers.extract import is_only_reasoning, labelled_language
 from halo_forge.thinking import THINK
 from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
-from halo_forge.verifiers.extract import is_only_reasoning, labelled_language
 from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
 
 _Key = TypeVar("_Key")

@@ -16,9 +16,9 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
+from halo_forge.answers.extract import extract_code
 from halo_forge.thinking import answer_start
 from halo_forge.types import Language, Problem, Turn
-from halo_forge.verifiers.extract import extract_code
 
 Text = str | Sequence[Mapping[str, Any]]
 """A prompt or a completion: plain text, or the messages of a chat."""
@@ -65,7 +65,7 @@ def to_judge(episode: Text, problem: Problem) -> tuple[str, Problem]:
 
     In a project, the edits of earlier turns still apply, so they become the problem's history.
     """
-    if problem.project is None:
+    if problem.work is None:
         return last_code(episode, problem), problem
     edits = [part for part in _parts(episode) if _EDITS.search(part)]
     *earlier, last = edits or [last_code(episode, problem)]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
 
 from halo_forge.episode import AgentFormat
@@ -20,24 +20,18 @@ from halo_forge.solvers.agent.solver import AgentSolver
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.store import RunStore
 from halo_forge.store.steps import StepLog
-from halo_forge.types import Problem
-from halo_forge.verifiers.workspaces import AgentWorkspaces
+from halo_forge.tasks.shell import AgentWorkspaces
 
 _MAX_LANES = 32  # unless --concurrency says more; each has a workspace
 _COMMANDS_PER_WORKER = 2  # a command may wait instead of computing
 
 
-def agent_config(spec: RunSpec, problems: Sequence[Problem]) -> AgentConfig:
+def agent_config(spec: RunSpec) -> AgentConfig:
     """The prompts and rules for a run with ``--agent``.
 
     Raises:
-        UserError: a problem has no files to work on, or the configuration can't be used.
+        UserError: the configuration can't be used.
     """
-    if other := next((problem for problem in problems if problem.project is None and problem.fault is None), None):
-        raise UserError(
-            f"--agent needs problems with files to work on, and '{other.id}' is no project; leave it out, or see "
-            "docs/reference/agents.md"
-        )
     wanted = None if spec.agent_format is None else AgentFormat(spec.agent_format)
     if spec.agent_config is None:
         return own_config(wanted or (AgentFormat.TEXT if callable(spec.model) else AgentFormat.TOOLS))
@@ -76,7 +70,7 @@ def agent_sampling(
 def check_agent(config: AgentConfig, sampler: Sampler, judging: Judging) -> None:
     """The checks of `open_agent` that generate nothing."""
     engine = _engine_of(sampler)
-    AgentWorkspaces(judging.context, judging.local_verifier)
+    AgentWorkspaces(judging.tasks)
     if config.format is AgentFormat.TOOLS:
         probe.tool_advice(engine)
     probe.stated_context(engine)
@@ -104,7 +98,7 @@ def open_agent(
         UserError: the engine or the machine can't run an agent.
     """
     engine = _engine_of(sampler)
-    workspaces = AgentWorkspaces(judging.context, judging.local_verifier)
+    workspaces = AgentWorkspaces(judging.tasks)
     lanes = agent_support(engine).lanes
     if spec.concurrency is None:
         lanes = min(lanes, _MAX_LANES)

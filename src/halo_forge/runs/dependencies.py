@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 
 from halo_forge.dependencies import packages_of, store
+from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import pluralise
 from halo_forge.events import Listener, Note
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.findings import caveats_of
+from halo_forge.tasks.registry import Tasks
 from halo_forge.types import Problem
-from halo_forge.verifiers.base import Verifier
-from halo_forge.verifiers.registry import AutoVerifier
 
 
 def mark_unavailable(problems: ProblemSet) -> ProblemSet:
@@ -31,16 +32,28 @@ def _marked(problem: Problem) -> Problem:
     return problem
 
 
-def dependency_versions(verifier: Verifier, problems: ProblemSet, listener: Listener) -> dict[str, str]:
+def with_faults(problems: ProblemSet, faults: Mapping[str, str]) -> ProblemSet:
+    """The problem set, with these faults by problem id, so that no model is asked about those problems.
+
+    Raises:
+        DependencyError: no problem is left.
+    """
+    if not faults:
+        return problems
+    if len(faults) == len(problems.problems):
+        raise DependencyError(next(iter(faults.values())))
+    marked = (replace(one, fault=faults[one.id]) if one.id in faults else one for one in problems.problems)
+    return replace(problems, problems=tuple(marked))
+
+
+def dependency_versions(tasks: Tasks, problems: ProblemSet, listener: Listener) -> dict[str, str]:
     """The versions of the problems' dependencies, by name, for the run's ``tools`` setting.
 
     Raises:
         DependencyError: a dependency is not prepared.
     """
-    if not isinstance(verifier, AutoVerifier):
-        return {}
     judged = (problem for problem in problems.problems if problem.fault is None)
-    needed = dict.fromkeys(one for problem in judged for one in verifier.projects.dependencies(problem))
+    needed = dict.fromkeys(one for problem in judged for one in tasks.projects.dependencies(problem))
     versions = store.versions(needed, problems.source)
     if replaced := [one.name for one in needed if (state := one.state()) is not None and state.remark]:
         subject = pluralise(len(replaced), "dependency is", "dependencies are")

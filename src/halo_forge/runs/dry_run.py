@@ -16,13 +16,11 @@ from halo_forge.plan import Download, DryRun, RunPlan
 from halo_forge.problems import ProblemSet
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import ChosenProblems, choose_problems
-from halo_forge.runs.instances import missing_downloads
 from halo_forge.runs.judging import Judging, open_judging
 from halo_forge.runs.outputs import Outputs, check_writable, refuse_inputs
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
-from halo_forge.verifiers.registry import AutoVerifier
 
 
 def dry_run(spec: RunSpec, listener: Listener, cancel: threading.Event) -> DryRun:
@@ -51,8 +49,8 @@ def checked_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judgi
         source.check_without_generating({**judging.identity(), **chosen.shard_settings}, judging)
         run = source.plan(judging.problems)
     downloads = [] if model is None else [model]
-    if isinstance(judging.verifier, AutoVerifier) and spec.cluster is None:
-        downloads += missing_downloads(judging.problems, judging.verifier.projects.instances, judging.workers)
+    if spec.cluster is None:
+        downloads += judging.tasks.downloads(judging.problems.problems, judging.workers)
     return with_downloads(replace(run, warnings=(*_left_out(judging.problems), *run.warnings)), downloads)
 
 

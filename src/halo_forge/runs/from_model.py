@@ -74,7 +74,7 @@ class FromModel:
         self._check_own_settings()
         self._sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.problems, listener))
         problems = chosen.problems.problems
-        self._agent = agent_config(spec, problems) if spec.is_agent else None
+        self._agent = agent_config(spec) if spec.is_agent else None
         if self._agent is not None:
             self._sampling = agent_sampling(spec, self._agent, self._sampling, listener)
         self._asked = Scope({problem.id for problem in problems if problem.fault is None}, spec.samples_each)

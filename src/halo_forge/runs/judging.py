@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from halo_forge import __version__
+from halo_forge.answers.extract import program_digest
 from halo_forge.errors import EngineError, UserError
 from halo_forge.events import Listener, Note
 from halo_forge.hardware.sampler import find_devices, measure
@@ -18,21 +19,20 @@ from halo_forge.hardware.session import Session, decode_session, encode_session
 from halo_forge.problems.base import ProblemSet
 from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.runs.counts import Counts, reporting
-from halo_forge.runs.dependencies import dependency_versions, mark_unavailable
+from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, with_faults
 from halo_forge.runs.identity import with_tiers
-from halo_forge.runs.instances import prepare_instances
 from halo_forge.runs.pipeline import Pipeline
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.store import GeneratedSample, RunStore
+from halo_forge.tasks.opening import open_judge
+from halo_forge.tasks.registry import Tasks
+from halo_forge.tasks.repository.origins import environment_of
 from halo_forge.types import JSONObject, Sample, TestStyle, Turn
 from halo_forge.verifiers import special_judge
 from halo_forge.verifiers.base import JudgeContext, Verifier
-from halo_forge.verifiers.extract import program_digest
-from halo_forge.verifiers.opening import open_judge
 from halo_forge.verifiers.protocol import ProtocolVerifier
-from halo_forge.verifiers.registry import AUTO, CUSTOM, AutoVerifier, compiles_only, judges_by_program
-from halo_forge.verifiers.repository.origins import environment_of
+from halo_forge.verifiers.registry import AUTO, CUSTOM, compiles_only, judges_by_program
 
 if TYPE_CHECKING:
     from halo_forge.cluster.dispatch import ClusterVerifier
@@ -59,7 +59,7 @@ class Judging:
     sandbox: FairSandbox
     tools: dict[str, str]
     workers: int  # samples that are judged at the same time
-    local_verifier: Verifier  # that of this machine, even if `verifier` is a cluster
+    tasks: Tasks  # those of this machine, even if `verifier` is a cluster
     cluster: ClusterVerifier | None = None  # the same object as `verifier`, if other machines judge
     protocol: HarnessProtocol | None = None  # another harness's rules for finding the program in an answer
 
@@ -142,18 +142,14 @@ def open_judging(
         if all(problem.test_style is not TestStyle.PYTEST for problem in problems.problems):
             tools.pop("pytest", None)  # Python's verifier lists it even if no problem uses it
         problems = mark_unavailable(as_judged(problems, settings.verifier, listener))
-        tools |= dependency_versions(verifier, problems, listener)
+        tools |= dependency_versions(opened.tasks, problems, listener)
         special_judge.prepare(problems.problems)
         workers = settings.worker_count
-        environments: dict[str, str] = {}
-        if isinstance(verifier, AutoVerifier):
-            instances, builds = verifier.projects.instances, settings.cluster is None
-            problems, environments = prepare_instances(
-                problems, instances, listener, workers=workers, builds=builds, dry_run=dry_run
-            )
-        judging = Judging(
-            problems, verifier, context, sandbox, tools | environments, workers, verifier, protocol=protocol
-        )
+        builds = settings.cluster is None
+        set_up = opened.tasks.set_up(problems.problems, listener, workers=workers, builds=builds, dry_run=dry_run)
+        problems = with_faults(problems, set_up.faults)
+        versions = {**tools, **set_up.versions}
+        judging = Judging(problems, verifier, context, sandbox, versions, workers, opened.tasks, protocol=protocol)
         if settings.cluster is None or dry_run:
             yield judging
             return
@@ -166,7 +162,7 @@ def open_judging(
 
 def _check_commands(problems: ProblemSet, verifier_name: str) -> None:
     """Check that the chosen verifier can run the test commands that problems define themselves."""
-    project = next((problem.id for problem in problems.problems if problem.project is not None), None)
+    project = next((problem.id for problem in problems.problems if problem.work is not None), None)
     if project is not None and verifier_name != AUTO:
         raise UserError(f"problem '{project}' is a project with its own commands; leave --verifier out")
     own = [problem.id for problem in problems.problems if problem.custom is not None]

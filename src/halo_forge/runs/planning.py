@@ -14,13 +14,14 @@ from pathlib import Path
 
 from halo_forge.models.base import AgentSettings, SamplingSettings
 from halo_forge.plan import EnginePlan, Precision, RunPlan, total
-from halo_forge.precision import ALPHA, precision
+from halo_forge.runs.precision import ALPHA, precision
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.store import RunFiles, Scope
 from halo_forge.store.lines import decode_judged, decode_lines
 from halo_forge.store.resume import StoredProgress
 from halo_forge.store.tries import read_tries
+from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Problem
 from halo_forge.verifiers import feedback
 
@@ -86,8 +87,8 @@ class Workload:
         return precision(benchmark, len(self.problems), samples, alpha)
 
     def _prompt_tokens(self, problem: Problem) -> int:
-        if self.sampling.agent is not None and problem.instance is None:  # it gets the task without the files
-            return _TEMPLATE_TOKENS + estimated_tokens((problem.project and problem.project.task) or "")
+        if self.sampling.agent is not None:
+            return _TEMPLATE_TOKENS + estimated_tokens(kind_of(problem).describe(problem))
         messages = chat_messages(problem, self.sampling)
         return _TEMPLATE_TOKENS + sum(estimated_tokens(message["content"]) for message in messages)
 

@@ -18,7 +18,7 @@ from halo_forge.events import Finished, Listener, Note, waiting
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.result import Result
-from halo_forge.results.swe_bench import official_files, official_folder
+from halo_forge.results.swe_bench import instance_ids, official_files, official_folder
 from halo_forge.runs.outputs import Outputs, write_file
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import atomic_write
@@ -77,7 +77,7 @@ def deliver(
 
 def _write_official_files(result: Result, problems: ProblemSet, store: RunStore) -> None:
     folder = official_folder(store.files.result)
-    asked = [problem.id for problem in problems.problems if problem.instance is not None]
+    asked = instance_ids(problems.problems)
     for name, content in official_files(asked, store.read_judged(), result.model or "unknown").items():
         write_file(folder / name, content)
 

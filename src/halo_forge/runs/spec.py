@@ -341,7 +341,7 @@ class RunSpec(RunSettings):
     def for_problems(self, problems: Sequence[Problem]) -> RunSpec:
         """The spec with the defaults that depend on the problems: a model works on SWE-bench as an agent."""
         is_scripted = str(self.model).startswith("scripted:")  # a file of answers holds no conversation
-        if self.agent is None and not is_scripted and any(problem.instance for problem in problems):
+        if self.agent is None and not is_scripted and any(problem.needs_agent for problem in problems):
             return RunSpec(**{**dict(self), "agent": True})
         return self
 

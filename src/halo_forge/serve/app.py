@@ -12,12 +12,12 @@ import hmac
 import json
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import asdict, replace
+from dataclasses import asdict
 from http import HTTPStatus
 from typing import Any
 
 from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, Counter, Gauge, Histogram, generate_latest
-from pydantic import Base64Bytes, BaseModel, ValidationError
+from pydantic import BaseModel, ValidationError
 from starlette.applications import Starlette
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
@@ -28,7 +28,7 @@ from halo_forge.cluster.node import Installation, installed_version
 from halo_forge.dependencies.store import installed
 from halo_forge.errors import ToolchainError, UserError
 from halo_forge.judge import Judge
-from halo_forge.project import Tree, is_inside
+from halo_forge.problems.wire import WireProblem
 from halo_forge.rewards import answer_of, problem_of
 from halo_forge.rewards.episodes import to_judge
 from halo_forge.rewards.settings import Settings
@@ -60,22 +60,10 @@ class _Answer(BaseModel):
     form: SampleForm
 
 
-class VerdictsRequest(BaseModel):
+class VerdictsRequest(WireProblem):
     """What a run on another machine sends to ``/verdicts``."""
 
-    problem: Problem
     answers: list[_Answer]
-    tree: dict[str, Base64Bytes] = {}  # of a project
-    executable: frozenset[str] = frozenset()
-
-    def whole_problem(self) -> Problem:
-        """The problem, with the project's files from the request. No file of this machine is ever read."""
-        if self.problem.project is None:
-            return self.problem
-        project = replace(self.problem.project, tree=Tree(self.tree, self.executable))
-        if not all(map(is_inside, (*project.paths(), *project.reference))):
-            raise UserError("the project has a file whose path is not inside it")
-        return replace(self.problem, project=project)
 
 
 class ToolsRequest(BaseModel):

@@ -21,11 +21,10 @@ from weakref import WeakValueDictionary
 
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_FD, Command, ResourceLimits, ThreadCancel
+from halo_forge.tasks.opening import open_judge
 from halo_forge.types import Execution, KilledBy, Language, LimitOverrides, Problem
 from halo_forge.verifiers.compiled import CompiledVerifier, CompileError, run_command
 from halo_forge.verifiers.config import JudgeConfig
-from halo_forge.verifiers.opening import open_judge
-from halo_forge.verifiers.python.interpreter import own_interpreter
 from halo_forge.verifiers.python.shipped import ARCHIVE
 from halo_forge.verifiers.registry import AutoVerifier
 
@@ -94,7 +93,7 @@ class Programs:
         self._cancel = ThreadCancel()
         self._judge = open_judge(config, self._cancel)
         self._context, self._verifier = self._judge.context, self._judge.verifier
-        self._python = own_interpreter() if self._context.python is None else self._context.python
+        self._python = self._context.interpreter
         self.tier, self.notice = self._judge.sandbox.tier, self._judge.sandbox.notice
         self.compile_flags = config.compile_flags
         self._threads = ThreadPoolExecutor(workers, "halo-forge-programs")
@@ -170,8 +169,9 @@ class Programs:
         if program.language is Language.PYTHON:
             limits = self._context.run_limits(problem, program.code, address_space=self._python.packages is None)
             return BuildResult(_fetching(self._python_command(program, _with_wall_limit(limits)), program.fetched))
-        assert isinstance(self._verifier, AutoVerifier)
-        verifier = self._verifier.by_language[program.language]
+        programs = self._judge.tasks.programs
+        assert isinstance(programs, AutoVerifier)
+        verifier = programs.by_language[program.language]
         assert isinstance(verifier, CompiledVerifier)
         toolchain = verifier.toolchain(program.language)
         spec = toolchain.spec

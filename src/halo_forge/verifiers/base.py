@@ -12,7 +12,7 @@ from halo_forge.errors import JudgeError
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import Command, ResourceLimits, Sandbox
 from halo_forge.types import Execution, KilledBy, Language, Limits, Outcome, Problem, Sample, Verdict
-from halo_forge.verifiers.python.interpreter import Interpreter
+from halo_forge.verifiers.python.interpreter import Interpreter, own_interpreter
 from halo_forge.verifiers.python.shipped import executor
 
 SIGKILL = 9
@@ -93,6 +93,11 @@ class JudgeContext:
     compile_flags: tuple[str, ...] | None = None  # None: the language's own default
     python: Interpreter | None = None  # None: the one that runs halo-forge, with only the standard library
     cancel: threading.Event | None = None  # the sandbox's, for work outside it
+
+    @property
+    def interpreter(self) -> Interpreter:
+        """The Python that runs programs."""
+        return own_interpreter() if self.python is None else self.python
 
     def run(self, command: Command) -> Execution:
         """Run a command in the sandbox.

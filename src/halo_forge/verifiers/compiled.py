@@ -13,6 +13,7 @@ import signal
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 
+from halo_forge.answers.extract import Refusal, extract_program, full_source
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import RESULT_FD, Command, ResourceLimits
@@ -32,7 +33,6 @@ from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, failure, limit_message
 from halo_forge.verifiers.caches import HeaderCache, cached_files
 from halo_forge.verifiers.checkers import run_cases
-from halo_forge.verifiers.extract import Refusal, extract_program, full_source
 from halo_forge.verifiers.headers import PREFIX_HEADER, TO_RESULT, leading_includes, may_affect_linker, mentions_only
 from halo_forge.verifiers.joining import Names, Parts, Program, split_tests
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive

@@ -9,7 +9,7 @@ from halo_forge.types import Limits
 
 @dataclass(frozen=True, slots=True)
 class JudgeConfig:
-    """How programs are judged. `halo_forge.verifiers.opening.open_judge` takes it.
+    """How programs are judged. `halo_forge.tasks.opening.open_judge` takes it.
 
     Attributes:
         verifier: the verifier's name; ``auto`` chooses one by the problem's language.

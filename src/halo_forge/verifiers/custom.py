@@ -12,13 +12,13 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from halo_forge.answers.extract import Refusal, extract_program, full_source
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_FD, Command, ResourceLimits
 from halo_forge.types import Execution, JSONObject, Language, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure
-from halo_forge.verifiers.extract import Refusal, extract_program, full_source
-from halo_forge.verifiers.python.interpreter import Interpreter, own_interpreter
+from halo_forge.verifiers.python.interpreter import Interpreter
 
 NAME = "custom"
 _SHELL = 'HALO_FORGE_RESULT="/proc/self/fd/$1" exec /bin/sh -c "$2"'
@@ -53,8 +53,7 @@ class CustomVerifier:
             return verdict.build(code.outcome, compiled=False, detail=code.detail)
         limits = self._limits(problem)
         source = full_source(problem, sample, code)
-        python = own_interpreter() if self.context.python is None else self.context.python
-        execution = self.context.run(_command(problem, sample, source, limits, python, *self.tools()))
+        execution = self.context.run(_command(problem, sample, source, limits, self.context.interpreter, *self.tools()))
         outcome, detail = _outcome(execution, limits)
         report = _report(execution)
         passed, total = report.get("tests_passed"), report.get("tests_total")

@@ -40,7 +40,7 @@ def feedback(problem: Problem, sample: Sample, verdict: Verdict, kind: Feedback 
         outcome,
         _CUT_OFF if sample.finish_reason is FinishReason.LENGTH else "",
         "" if verdict.outcome is Outcome.NO_CODE else _shortened(_RANDOM_PARTS.sub("", found), _MAX_ERRORS),
-        _ASK_FOR_CODE if problem.project is None or problem.blank else _ASK_FOR_EDITS,
+        _ASK_FOR_CODE if problem.work is None or problem.blank else _ASK_FOR_EDITS,
     )
     return "\n\n".join(filter(None, parts))
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from halo_forge.answers.extract import program_digest
 from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.types import Language, Problem, Sample, Verdict
 from halo_forge.verifiers.base import Verifier
-from halo_forge.verifiers.extract import program_digest
 
 
 @dataclass(frozen=True, slots=True)

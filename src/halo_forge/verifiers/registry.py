@@ -14,8 +14,9 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from importlib import import_module
 from importlib.metadata import EntryPoint, entry_points
-from pathlib import Path
 
+from halo_forge import former
+from halo_forge.answers.extract import as_answered
 from halo_forge.errors import HaloForgeError, JudgeError, ToolchainError
 from halo_forge.store.lines import JudgedSample, Times, decode_judged, encode_judged
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
@@ -23,31 +24,26 @@ from halo_forge.verifiers import custom
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.compiled import CompiledVerifier
 from halo_forge.verifiers.custom import CustomVerifier
-from halo_forge.verifiers.extract import as_answered
-from halo_forge.verifiers.project.verifier import ProjectVerifier
 from halo_forge.verifiers.python.verifier import PythonVerifier
-from halo_forge.verifiers.repository.verifier import RepositoryVerifier
-from halo_forge.verifiers.toolchain import CompiledLanguage, installed_tools
+from halo_forge.verifiers.toolchain import CompiledLanguage, InstalledTools, installed_tools
+
+__getattr__ = former.moved_names(__name__)
 
 
 class AutoVerifier:
-    """Passes each sample to the verifier of its language."""
+    """Passes each program to the verifier of its language.
+
+    Attributes:
+        versions: those of the tools of each language that was prepared.
+    """
 
     name = "auto"
 
-    def __init__(
-        self,
-        custom: Verifier,
-        projects: ProjectVerifier,
-        functions: RepositoryVerifier,
-        by_language: Mapping[Language, Verifier],
-    ) -> None:
+    def __init__(self, custom: Verifier, by_language: Mapping[Language, Verifier]) -> None:
         """Combine verifiers; `custom` judges the problems that have their own test command."""
         self._custom = custom
-        self.projects = projects
-        self.functions = functions
         self.by_language = by_language
-        self._prepared: set[Language] = set()
+        self.versions: dict[Language, Mapping[str, str]] = {}
         self._preparing = threading.Lock()
 
     @property
@@ -59,16 +55,11 @@ class AutoVerifier:
         versions: dict[str, str] = {}
         for language, verifier in self.by_language.items():
             if language in languages:
-                self.projects.versions[language] = verifier.prepare(frozenset({language}))
-                versions |= self.projects.versions[language]
-        self._prepared |= languages
+                self.versions[language] = verifier.prepare(frozenset({language}))
+                versions |= self.versions[language]
         return versions
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
-        if problem.blank is not None:
-            return self.functions.verify(problem, sample)
-        if problem.project is not None:
-            return self.projects.verify(problem, sample)
         if (answered := as_answered(problem, sample)) is not problem:
             self._prepare_for_answer(answered.language)
             problem = answered
@@ -78,7 +69,7 @@ class AutoVerifier:
     def _prepare_for_answer(self, language: Language) -> None:
         with self._preparing:
             try:
-                if language not in self._prepared:
+                if language not in self.versions:
                     self.prepare(frozenset({language}))
             except ToolchainError as error:
                 raise JudgeError(f"the answer is in {language.about.title}: {error}") from error
@@ -144,7 +135,8 @@ def _toolchain(name: str, context: JudgeContext) -> Verifier:
 
 
 @functools.cache
-def _tools() -> tuple[tuple[Path, ...], str]:
+def all_tools() -> InstalledTools:
+    """The installed tools of all languages, for commands that may use any of them."""
     return installed_tools(spec for specs in TOOLCHAINS.values() for spec in specs)
 
 
@@ -154,14 +146,12 @@ def auto_verifier(context: JudgeContext) -> AutoVerifier:
     for name, specs in TOOLCHAINS.items():
         verifier = _toolchain(name, context)
         by_language = {**{spec.language: verifier for spec in specs}, **by_language}
-    return AutoVerifier(
-        CustomVerifier(context, _tools), ProjectVerifier(context, _tools), RepositoryVerifier(context), by_language
-    )
+    return AutoVerifier(CustomVerifier(context, all_tools), by_language)
 
 
 VERIFIERS: Mapping[str, Callable[[JudgeContext], Verifier]] = {
     AUTO: auto_verifier,
-    CUSTOM: lambda context: CustomVerifier(context, _tools),
+    CUSTOM: lambda context: CustomVerifier(context, all_tools),
     "python": PythonVerifier,
     **{name: functools.partial(_toolchain, name) for name in TOOLCHAINS},
 }
@@ -187,8 +177,8 @@ def verifier_names() -> list[str]:
     return sorted({*VERIFIERS, *_plugins()})
 
 
-def open_verifier(name: str, context: JudgeContext) -> Verifier:
-    """The verifier called `name`.
+def open_program_verifier(name: str, context: JudgeContext) -> Verifier:
+    """The verifier called `name`, for ordinary programs. `halo_forge.tasks.registry` adds the other problems.
 
     Raises:
         ToolchainError: there is no such verifier, or it is a plug-in that cannot be loaded.

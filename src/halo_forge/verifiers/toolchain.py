@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import NamedTuple
 
 from halo_forge.errors import ToolchainError
 from halo_forge.sandbox.base import ResourceLimits
@@ -171,8 +172,15 @@ class Toolchain:
         return text.format(**tools, source=names.source, main=names.main, heap_mb=heap_mb, warm=self.warm)
 
 
-def installed_tools(specs: Iterable[CompiledLanguage]) -> tuple[tuple[Path, ...], str]:
-    """The host's directories and the value of ``PATH`` that a command needs to use the tools of these languages.
+class InstalledTools(NamedTuple):
+    """The host's directories and the value of ``PATH`` that a command needs to use some tools."""
+
+    directories: tuple[Path, ...]
+    path: str
+
+
+def installed_tools(specs: Iterable[CompiledLanguage]) -> InstalledTools:
+    """The tools of these languages.
 
     Tools that are missing or can't be visible in the sandbox are left out.
     """
@@ -184,7 +192,7 @@ def installed_tools(specs: Iterable[CompiledLanguage]) -> tuple[tuple[Path, ...]
                 found = find_tool(tool)
                 read_only += _directories(spec, [found])
                 path.append(str(found.parent))
-    return tuple(dict.fromkeys(read_only)), ":".join(dict.fromkeys(path))
+    return InstalledTools(tuple(dict.fromkeys(read_only)), ":".join(dict.fromkeys(path)))
 
 
 def _directories(spec: CompiledLanguage, tools: Iterable[Path]) -> Iterator[Path]:

@@ -26,7 +26,7 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
         detail = sample.error or "the server gave no answer"
         return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=detail)
     try:
-        return _with_wanted_errors(problem, verifier.verify(problem, sample))
+        return _with_left_out_files(sample, _with_wanted_errors(problem, verifier.verify(problem, sample)))
     except Cancelled:
         raise
     except JudgeError as error:
@@ -37,6 +37,13 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
         location = f"{os.path.basename(frame.filename)}:{frame.lineno}"
         why = f"{type(error).__name__}: {error} ({location})"
     return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=why)
+
+
+def _with_left_out_files(sample: Sample, verdict: Verdict) -> Verdict:
+    """The verdict, with the lines that name the files which an agent has changed in vain."""
+    if sample.episode is None or not sample.episode.left_out:
+        return verdict
+    return replace(verdict, detail="\n".join([verdict.detail, *sample.episode.left_out]).strip())
 
 
 def _with_wanted_errors(problem: Problem, verdict: Verdict) -> Verdict:

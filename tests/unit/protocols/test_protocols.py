@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from halo_forge.answers.extract import extract_program
 from halo_forge.errors import ModelError, UserError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
 from halo_forge.models.openai.address import parse_address
@@ -21,7 +22,6 @@ from halo_forge.protocols.sanitize import sanitize
 from halo_forge.solvers.prompts import completion_text, stop_sequences
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import Language, Problem, PromptStyle, Sample, SampleForm
-from halo_forge.verifiers.extract import extract_program
 from support.serving import Act, Body, answer, serving
 
 CODE = Problem("p", 'def f():\n    """One."""\n', Language.PYTHON, prompt_is_code=True, entry_point="f")

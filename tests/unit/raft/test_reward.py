@@ -6,9 +6,9 @@ import pytest
 
 from halo_forge.errors import JudgeError
 from halo_forge.raft.select import reward
+from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.registry import open_verifier
 from support.judging import Judges
 
 CRASHES = (Outcome.RUNTIME_ERROR, Outcome.TIME_LIMIT, Outcome.MEMORY_LIMIT, Outcome.OUTPUT_LIMIT)

@@ -5,12 +5,12 @@ from typing import Any
 
 import pytest
 
+from halo_forge.answers.edits import edited_files
+from halo_forge.answers.extract import extract_code
 from halo_forge.problems.rows import read_row
 from halo_forge.rewards.episodes import last_code, to_judge
 from halo_forge.rewards.queries import answer_of
 from halo_forge.types import Language, Problem, Sample
-from halo_forge.verifiers.extract import extract_code
-from halo_forge.verifiers.project.edits import edited_files
 
 PROBLEM = Problem("p", "", Language.PYTHON, tests="assert add(1, 2) == 3")
 FIRST, LAST, FOREIGN = (f'def add(a, b):\n    """Add."""\n    return {value}\n' for value in ("0", "a + b", "3"))

@@ -28,7 +28,7 @@ from halo_forge.problems.samples import read_samples
 from halo_forge.store import GeneratedSample, RunStore, Times
 from halo_forge.results.summary import summarize
 from halo_forge.types import Language, Outcome, Problem, Verdict
-from halo_forge.verifiers.extract import program_digest
+from halo_forge.answers.extract import program_digest
 
 class Looks:
     name, languages = "looks", frozenset(Language)

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from halo_forge.answers.extract import program_digest
 from halo_forge.errors import JudgeError
 from halo_forge.runs.pipeline import Pipeline
 from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times
 from halo_forge.types import CustomTest, Language, Outcome, Problem, Sample, SampleForm, Verdict
-from halo_forge.verifiers.extract import program_digest
 
 PROBLEMS = {name: Problem(name, "say it", Language.PYTHON, entry_point="f") for name in ("p", "q")}
 CODE = "def f():\n    return 1"

@@ -6,9 +6,9 @@ import pytest
 
 from halo_forge.errors import ToolchainError
 from halo_forge.sandbox.base import Sandbox
+from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample
 from halo_forge.verifiers.base import JudgeContext, Verifier
-from halo_forge.verifiers.registry import open_verifier
 from halo_forge.verifiers.verdict import judge
 from support.precompiled import Recording
 

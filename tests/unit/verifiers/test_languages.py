@@ -15,13 +15,14 @@ import pytest
 from halo_forge.errors import ToolchainError
 from halo_forge.languages import NAMES
 from halo_forge.sandbox.base import Command, ResourceLimits, Sandbox
+from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Execution, Language, Limits
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.caches import cached_files
 from halo_forge.verifiers.joining import Names
 from halo_forge.verifiers.languages import java, javascript
 from halo_forge.verifiers.python.shipped import install_prefix
-from halo_forge.verifiers.registry import TOOLCHAINS, compiles_only, default_judges, open_verifier
+from halo_forge.verifiers.registry import TOOLCHAINS, compiles_only, default_judges
 from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, Tool, find_tool
 
 SPECS = [pytest.param(spec, id=f"{name}-{spec.language}") for name, specs in TOOLCHAINS.items() for spec in specs]

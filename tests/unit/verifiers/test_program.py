@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from halo_forge.answers.extract import MAX_CHARACTERS, Refusal, extract_program
 from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm
-from halo_forge.verifiers.extract import MAX_CHARACTERS, Refusal, extract_program
 
 LINE = "x = 1\n"
 

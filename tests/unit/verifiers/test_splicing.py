@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from halo_forge.answers.extract import extract_code
 from halo_forge.types import Language
-from halo_forge.verifiers.extract import extract_code
 from halo_forge.verifiers.inside.splicing import NoFunction, splice
 
 FILE = '''\

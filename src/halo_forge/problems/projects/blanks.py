@@ -18,10 +18,10 @@ from halo_forge.errors import quote
 from halo_forge.problems.fields import Text
 from halo_forge.problems.projects.keys import TextOrPath
 from halo_forge.problems.projects.prompt import code_block
-from halo_forge.project import Project, Tree, is_inside
+from halo_forge.project import PLACEHOLDER, Project, Tree, is_inside
 from halo_forge.types import Blank, Problem
 
-PLACEHOLDER = "raise NotImplementedError  # write this body"
+_REQUEST_START = "The body of `"
 
 
 class BlankRecord(BaseModel):
@@ -62,9 +62,18 @@ def with_blank(problem: Problem, fields: BlankRecord, tree: Tree) -> Problem:
         test="",
         files={fields.path: "\n".join(blanked)},
         expected_tests=tuple(dict.fromkeys(fields.tests)),
+        task=problem.prompt.rpartition(f"\n\n{_REQUEST_START}")[0] or None,
     )
     blank = Blank(fields.name, fields.line, tuple(fields.roots), original)
     return replace(problem, project=project, blank=blank, solution=problem.solution or code_block(original, "python"))
+
+
+def answer_request(name: str, what: str) -> str:
+    """The last paragraph of a prompt, which asks for the function `name` in a code block. An agent does not get it."""
+    return (
+        f"{_REQUEST_START}{name}` is now `{PLACEHOLDER}`. Answer with the whole {what} in one code block, with any "
+        "imports and new helpers that it needs. You need not repeat the docstring. The rest of the file stays as is."
+    )
 
 
 def source_lines(source: bytes) -> list[str]:

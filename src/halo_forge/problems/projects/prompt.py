@@ -1,4 +1,4 @@
-"""Writes a project's prompt: task, files and answer format. `halo_forge.verifiers.project.edits` parses answers."""
+"""Writes a project's prompt: task, files and answer format. `halo_forge.answers.edits` parses answers."""
 
 from __future__ import annotations
 

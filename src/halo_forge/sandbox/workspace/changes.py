@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import os
 import stat
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
@@ -49,16 +49,22 @@ class Snapshot:
 
     def changes(self, include: Callable[[str, int], bool]) -> dict[str, File | None]:
         """The files that were added, changed or deleted (``None``) since, as far as `include` accepts them."""
+        return {
+            path: None if found is None else self._read(path, found)
+            for path, found in self._changed()
+            if include(path, 0 if found is None else found.st_size)
+        }
+
+    def changed_sizes(self) -> dict[str, int | None]:
+        """The size of each file that was added or changed since, and ``None`` for each that was deleted."""
+        return {path: None if found is None else found.st_size for path, found in self._changed()}
+
+    def _changed(self) -> Iterator[tuple[str, os.stat_result | None]]:
         files = self._files()
-        changed: dict[str, File | None] = {}
         for path in sorted(files.keys() | self._entries.keys()):
             found = files.get(path)
-            if found is None:
-                if include(path, 0):
-                    changed[path] = None
-            elif self._differs(path, found) and include(path, found.st_size):
-                changed[path] = self._read(path, found)
-        return changed
+            if found is None or self._differs(path, found):
+                yield path, found
 
     def _files(self) -> dict[str, os.stat_result]:
         return {

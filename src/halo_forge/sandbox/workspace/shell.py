@@ -261,6 +261,11 @@ class Workspace:
             changes = self._base.changes(include)
         return {path: file and self._without_real_paths(file) for path, file in changes.items()}
 
+    def changed_sizes(self) -> dict[str, int | None]:
+        """Like `changes`, but with each file's size in place of the file, so that none is loaded."""
+        with self._turn():
+            return self._base.changed_sizes()
+
     def _without_real_paths(self, file: File) -> File:
         link = file.link and os.fsdecode(self._paths.from_real(os.fsencode(file.link)))
         return replace(file, content=self._paths.from_real(file.content), link=link)

@@ -22,7 +22,7 @@ from halo_forge.plan import total
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.agent.replies import step_of
 from halo_forge.store.steps import StepLog
-from halo_forge.types import Anomaly, CommandResult, FinishReason, Problem, Sample, SampleForm
+from halo_forge.types import Anomaly, Answer, CommandResult, FinishReason, Problem, Sample, SampleForm
 
 _log = logging.getLogger(__name__)
 
@@ -39,8 +39,8 @@ class Shell(Protocol):
     def run(self, command: str) -> CommandResult:
         """Run a command in a new shell."""
 
-    def patch(self) -> str:
-        """The changes so far that count for the verdict, as ``git diff --binary`` writes them."""
+    def answer(self, submitted: str | None = None) -> Answer:
+        """The changes so far that count for the verdict, or else the patch that the agent has `submitted`."""
 
 
 class Workspaces(Protocol):
@@ -84,10 +84,12 @@ class Agent:
                     opening = self.workspaces.open(problem, config.path, config.env, config.command_cpu_s)
                     shell = stack.enter_context(opening)
                 ending = player.play(shell)
-                patch = (player.submitted or "") if config.submit_lines else shell.patch()
-                return player.sample(ending, patch)
+                submitted = (player.submitted or "") if config.submit_lines else None
+                return player.sample(ending, shell.answer(submitted))
         except (_Interrupted, JudgeError) as error:
-            return replace(player.sample(None, ""), finish_reason=FinishReason.ERROR, error=str(error))
+            return replace(
+                player.sample(None, Answer("", SampleForm.PATCH)), finish_reason=FinishReason.ERROR, error=str(error)
+            )
 
 
 class _Player:
@@ -208,7 +210,7 @@ class _Player:
         steps = self._episode.steps
         self._agent.log.add(self._problem, self._index, len(steps) - 1, steps[-1])
 
-    def sample(self, ending: Ending | None, patch: str) -> Sample:
+    def sample(self, ending: Ending | None, answer: Answer) -> Sample:
         """The episode so far as a sample."""
         steps = tuple(_without_echo(step) for step in self._episode.steps)
         finish = FinishReason.FILTERED if ending is Ending.FILTERED else FinishReason.STOP
@@ -219,8 +221,8 @@ class _Player:
         return Sample(
             self._problem.id,
             self._index,
-            patch,
-            SampleForm.PATCH,
+            answer.text,
+            answer.form,
             finish if steps else FinishReason.CONTEXT,
             n_tokens=total(step.n_tokens for step in counted),
             prompt_tokens=total(step.prompt_tokens for step in counted),
@@ -229,7 +231,7 @@ class _Player:
             seed=self._seed(),
             model=next(of_other_model, None) or next((step.model for step in steps if step.model), None),
             anomalies=tuple(sorted(anomalies)) or None,
-            episode=replace(self._episode, steps=steps, ending=ending),
+            episode=replace(self._episode, steps=steps, ending=ending, left_out=answer.left_out),
         )
 
 

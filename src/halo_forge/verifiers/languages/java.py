@@ -27,7 +27,8 @@ _TOKEN = re.compile(
 )
 
 
-def _names(source: str) -> Names:
+def names_of(source: str) -> Names:
+    """The file that javac wants for a source, and the class that starts it."""
     package = public = first = current = ""
     starts: list[str] = []  # the classes with a main
     depth = 0
@@ -115,12 +116,12 @@ def _join(parts: Parts) -> Program:
         secret = parts.secret_name(name)  # the class was renamed if the answer has a class of the same name
         begin += f" begin({secret if f'class {secret}' in source else name}.class);"
     end = _END.format(begin=begin.strip(), main=main, marker=parts.marker)
-    return Program(source + end, Names(_names(source).source, "HaloForgeEnd"), javatuples(source))
+    return Program(source + end, Names(names_of(source).source, "HaloForgeEnd"), javatuples(source))
 
 
 JAVA = CompiledLanguage(
     language=Language.JAVA,
-    names=_names,
+    names=names_of,
     tools=(Tool("javac", _INSTALL), Tool("java", _INSTALL)),
     compile=("{javac}", "-J-XX:SharedArchiveFile={warm}/javac.jsa", *_COMPILE),
     flags=("-nowarn",),

@@ -186,3 +186,11 @@ def _is_safe(node: ast.AST) -> bool:
             # Abstract base classes never forget a class that was registered.
             return isinstance(context, ast.Load) and not name.startswith("_") and name != "register"
     return True
+
+
+def skip_asserts(tests: str, count: int) -> str:
+    """The suite without its first `count` asserts; it has one assert per line."""
+    lines = tests.splitlines(keepends=True)
+    asserts = [number for number, line in enumerate(lines) if line.startswith("assert ")]
+    left_out = set(asserts[:count])
+    return "".join(line for number, line in enumerate(lines) if number not in left_out)

@@ -19,8 +19,8 @@ from importlib.metadata import PackageNotFoundError, version
 from types import MappingProxyType
 
 from halo_forge._util.lru import LruCache
+from halo_forge.answers.extract import Refusal, extract_program, full_source
 from halo_forge.errors import JudgeError, ToolchainError, last_line, pip_install
-from halo_forge.problems.suites import skip_asserts
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, ResourceLimits, Zygote
 from halo_forge.types import (
@@ -39,9 +39,7 @@ from halo_forge.types import (
 from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, shorten
 from halo_forge.verifiers.checkers import run_cases
-from halo_forge.verifiers.extract import Refusal, extract_program, full_source
 from halo_forge.verifiers.python.batches import PARSED, BatchedCases
-from halo_forge.verifiers.python.interpreter import own_interpreter
 from halo_forge.verifiers.python.reports import read_report, suite_verdict, why_not_parsed
 from halo_forge.verifiers.python.shipped import ARCHIVE, pytest_packages
 from halo_forge.verifiers.python.suites import (
@@ -50,6 +48,7 @@ from halo_forge.verifiers.python.suites import (
     compile_suite,
     framework_of,
     shares_process,
+    skip_asserts,
     suite_fields,
 )
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
@@ -78,7 +77,7 @@ class PythonVerifier:
 
     def __init__(self, context: JudgeContext) -> None:
         self._context = context
-        self._python = own_interpreter() if context.python is None else context.python
+        self._python = context.interpreter
         self._zygote = self._python.zygote
         self._compiled_inside = LruCache(self._compile_inside)
 

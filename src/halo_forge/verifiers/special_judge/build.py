@@ -24,7 +24,6 @@ from halo_forge.languages import ENDINGS, Language
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.types import Checker, Convention
 from halo_forge.verifiers.base import JudgeContext, failure
-from halo_forge.verifiers.python.interpreter import own_interpreter
 from halo_forge.verifiers.special_judge import testlib
 from halo_forge.verifiers.toolchain import Toolchain, c_library
 
@@ -85,7 +84,7 @@ def _start_command(context: JudgeContext, checker: Checker, limits: ResourceLimi
         files[testlib.NAME] = testlib.header()
     language = _language(checker)
     if language is Language.PYTHON:
-        python = own_interpreter() if context.python is None else context.python
+        python = context.interpreter
         program: tuple[str, ...] = (checker.main,)
         if checker.convention is Convention.FUNCTION:
             files[_CALLER] = resources.files(__package__).joinpath(_CALLER).read_bytes()

@@ -1,0 +1,266 @@
+"""Applies an answer to the files of a project, in memory. An answer is applied whole or not at all.
+
+It is lenient where the meaning is clear: a file may be named without its directory, the only editable file needs no
+name, and a change that is shown twice is made once. Changed files have LF line ends.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections import Counter, defaultdict
+from collections.abc import Mapping
+from dataclasses import replace
+
+from halo_forge.answers.edits import recaps
+from halo_forge.answers.edits.changes import BadEdit, Change, Edit, Patch, Replacement, WholeFile
+from halo_forge.answers.edits.diffs import without_headers
+from halo_forge.answers.edits.finding import find_changes
+from halo_forge.answers.edits.patching import apply_patch
+from halo_forge.answers.edits.replacements import apply_replacement
+from halo_forge.answers.extract import MAX_CHARACTERS, THINKING_CUT, Refusal, extract_code, normalize, strip_reasoning
+from halo_forge.answers.extract.turn import without_special_tokens
+from halo_forge.errors import quote
+from halo_forge.project import Project, is_inside
+from halo_forge.types import Outcome, Problem, Sample, SampleForm
+
+_MAX_GUESSES = 20  # blocks that are compared with the edits of an answer
+
+Files = dict[str, str]
+"""The texts of the files that differ from the project's, by path."""
+
+
+def edited_files(problem: Problem, sample: Sample) -> Files | Refusal:
+    """The files after this answer. A later try continues from the files as the earlier ones left them."""
+    files: Files = {}
+    for turn in problem.history:
+        after = _apply(problem, files, turn.answer, SampleForm.SOLUTION)
+        files = files if isinstance(after, Refusal) else after
+    return _apply(problem, files, sample.text, sample.form)
+
+
+def _apply(problem: Problem, before: Files, text: str, form: SampleForm) -> Files | Refusal:
+    assert problem.project is not None
+    if len(text) > MAX_CHARACTERS:
+        return Refusal(Outcome.BAD_EDIT, f"the answer has more than {MAX_CHARACTERS} characters")
+    answer = strip_reasoning(normalize(text))
+    if answer is None:
+        return Refusal(Outcome.NO_CODE, THINKING_CUT)
+    editor = _Editor(problem.project, before)
+    try:
+        if form is SampleForm.SOLUTION:
+            changes = _chosen(problem, without_special_tokens(answer, problem.language), editor)
+        else:
+            changes = [WholeFile(None, text)] if text.strip() else []
+        if not changes:
+            return Refusal(Outcome.NO_CODE, "no code in the answer")
+        editor.apply(changes)
+    except BadEdit as error:
+        return Refusal(Outcome.BAD_EDIT, str(error))
+    return editor.files
+
+
+def _chosen(problem: Problem, answer: str, editor: _Editor) -> list[Change]:
+    """Select the changes to apply. A block without a clear file name counts only if no other changes that file."""
+    found = find_changes(answer, editor.knows, problem.language)
+    guesses = [change for change in found if isinstance(change, WholeFile) and change.is_guess]
+    named = [change for change in found if not (isinstance(change, WholeFile) and change.is_guess)]
+    if edits := [change for change in named if not isinstance(change, WholeFile)]:
+        return [*_beside_edits(guesses, edits, editor), *named]
+    written = {editor.resolve(change.name) for change in named if change.name is not None}
+    if editor.only_file in written:
+        return named
+    if editor.only_file is not None and not any(editor.knows(str(change.name)) for change in named):
+        if named and not guesses:
+            return named
+        defined = recaps.DEFINITION.search(editor.text(editor.only_file) or "")
+        code = extract_code(answer, problem.language, defined[1] if defined else None)
+        return named if code is None else [*named, WholeFile(None, code.rstrip("\n") + "\n")]
+    by_length = sorted(guesses, key=lambda change: len(change.text))
+    longest = {editor.resolve(change.name): change for change in by_length if change.name is not None}
+    return [*named, *(change for path, change in longest.items() if path not in written)] or [*guesses]
+
+
+def _beside_edits(guesses: list[WholeFile], edits: list[Edit], editor: _Editor) -> list[WholeFile]:
+    """In an answer that has edits, select the blocks without a clear file name that are meant as whole files.
+
+    These are the blocks for files that the edits leave alone, or whose change the edits only repeat.
+    """
+    whole = {}
+    for guess in sorted(guesses, key=lambda guess: len(guess.text))[-_MAX_GUESSES:]:
+        path = editor.only_file if guess.name is None else editor.resolve(guess.name)
+        if path is None or not recaps.is_complete(guess.text, present := editor.text(path) or ""):
+            continue
+        own = [edit for edit in edits if edit.name is None or editor.resolve(edit.name) == path]
+        if all(recaps.is_recap(edit, present, guess.text) for edit in own):
+            whole[path] = replace(guess, name=path)
+    return list(whole.values())
+
+
+class _Editor:
+    """The files of a project while an answer changes them."""
+
+    def __init__(self, project: Project, files: Mapping[str, str]) -> None:
+        self.files = dict(files)
+        self._project = project
+        self._before: dict[str, str] = {}  # the earlier text of each file that this answer has changed
+        self._given_whole: set[str] = set()
+        self._applied: list[tuple[str, Edit]] = []
+        self._paths = {*project.paths(), *files}
+        named = (pattern for pattern in project.editable if "*" not in pattern)
+        self._editable = sorted({*named, *filter(project.is_editable, self._paths)})
+        self._by_name = defaultdict[str, list[str]](list)
+        for path in self._editable:
+            self._by_name[path.rpartition("/")[2]].append(path)
+        self._allowed = f"only {', '.join(project.editable)} may be written"
+        self.only_file = self._editable[0] if len(self._editable) == 1 else None
+
+    def text(self, path: str) -> str | None:
+        text = self.files[path] if path in self.files else self._project.text(path)
+        return None if text is None else normalize(text)
+
+    def knows(self, name: str) -> bool:
+        """Whether a name stands for a file that may be edited. Any word fits a pattern such as ``src/*``."""
+        path = self.resolve(name)
+        return self._project.is_editable(path) and (
+            path in self._project.editable or path in self._paths or re.search(r"^[^ ]+\.\w++$", name) is not None
+        )
+
+    def resolve(self, name: str) -> str:
+        """The path that a name stands for; the name itself if that is not clear."""
+        name = name.replace("\\", "/").removeprefix("./")
+        if name in self._paths or not is_inside(name) or self._project.is_editable(name):
+            return name
+        alike = self._by_name.get(name.rpartition("/")[2], ())
+        fitting = [path for path in alike if path.endswith(f"/{name}") or name.endswith(f"/{path}")]
+        beside = {posixpath.join(posixpath.dirname(pattern), name) for pattern in self._project.editable}
+        fitting = fitting or [path for path in beside if "*" not in path and self._project.is_editable(path)]
+        return fitting[0] if len(fitting) == 1 else name
+
+    def apply(self, changes: list[Change]) -> None:
+        """Apply changes in their order. A new file that is not editable is left out, since it is usually an example."""
+        path, unwritten = None, []
+        failed: dict[str, BadEdit] = {}
+        remaining = Counter(map(_searched, changes))
+        for change in changes:
+            path = self._path_of(change, path)
+            if isinstance(change, Patch) and change.unsupported:
+                raise BadEdit(f"the diff {change.unsupported} {quote(path)}, but it may only change or create texts")
+            if not self._project.is_editable(path):
+                self._check_harmless(path, change)
+                unwritten.append(path)
+                continue
+            try:
+                if not isinstance(change, WholeFile):
+                    self._edit(path, change, remaining[_searched(change)])
+                elif self._replace(path, change.text):
+                    failed.pop(path, None)  # the whole file makes up for what came before it
+            except BadEdit as error:
+                failed.setdefault(path, BadEdit(f"{quote(path)}: {error}"))
+            remaining[_searched(change)] -= 1
+        if failed:
+            raise next(iter(failed.values()))
+        if len(unwritten) == len(changes):
+            raise BadEdit(f"the answer writes {quote(unwritten[0])}, but {self._allowed}")
+
+    def _check_harmless(self, path: str, change: Change) -> None:
+        """Raise `BadEdit` for a change to a file that is not editable, unless it creates it or changes nothing."""
+        present = self.text(path)
+        if isinstance(change, WholeFile):
+            is_harmless = present is None or present.split() == change.text.split()
+        else:
+            is_harmless = present is None and isinstance(change, Patch) and change.creates
+        if not (is_harmless and is_inside(path)):
+            raise BadEdit(f"the answer changes {quote(path)}, but {self._allowed}")
+
+    def _replace(self, path: str, text: str) -> bool:
+        """Replace a file by `text`, and return whether that was done.
+
+        It is not done if `text` is only an excerpt of a file that the answer has already changed, or is a diff
+        without headers, which is applied instead.
+        """
+        present = self.text(path) or ""
+        if path in self._before and recaps.is_excerpt(text, self._before[path], present):
+            return False
+        if (diff := without_headers(text)) is not None and _fits(present, diff):
+            self._edit(path, diff, repeats=1)
+            return False
+        if recaps.starts_in_the_middle(text, present):
+            raise BadEdit("the block is only a part of the file; write the whole file, or edits")
+        if note := recaps.omission(text, present):
+            raise BadEdit(f"the block leaves out a part of the file ({note}); write the whole file, or edits")
+        self._write(path, text)
+        self._given_whole.add(path)
+        return True
+
+    def _edit(self, path: str, edit: Edit, repeats: int) -> None:
+        present = self.text(path)
+        if self._is_recap(path, edit) or self._repeats_insertion(path, edit):
+            return
+        try:
+            self._write(path, _edited(present or "", edit, repeats))
+            self._applied.append((path, edit))
+        except BadEdit:
+            if present is None:
+                raise BadEdit("there is no such file to edit") from None
+            is_repeated = path in self._before and recaps.is_recap(edit, self._before[path], present)
+            if not (is_repeated or (path in self._given_whole and recaps.adds_nothing(edit, present))):
+                raise
+
+    def _is_recap(self, path: str, edit: Edit) -> bool:
+        return path in self._given_whole and recaps.is_recap(edit, self._before[path], self.files[path])
+
+    def _repeats_insertion(self, path: str, edit: Edit) -> bool:
+        if isinstance(edit, Patch) and not any(hunk.old for hunk in edit.hunks):
+            return (path, edit) in self._applied  # only its line numbers tell it from another insertion
+        return path in self._before and recaps.repeats_insertion(edit, self._before[path], self.files[path])
+
+    def _path_of(self, change: Change, previous: str | None) -> str:
+        if change.name is not None:
+            return self.resolve(change.name)
+        if self.only_file is not None:
+            return self.only_file
+        if not isinstance(change, WholeFile):
+            if described := [path for path in sorted(self._given_whole) if self._is_recap(path, change)]:
+                return described[0]
+            having = [path for path in self._editable if _fits(self.text(path) or "", change)]
+            if previous is not None and (previous in having or not having):
+                return previous
+            if len(having) == 1:
+                return having[0]
+        raise BadEdit(
+            f"a block does not say which file it is; write one of these above it: {', '.join(self._editable)}"
+        )
+
+    def _write(self, path: str, text: str) -> None:
+        if path not in self._paths and any(
+            f"{path}/".startswith(f"{p}/") or p.startswith(f"{path}/") for p in self._paths
+        ):
+            raise BadEdit("it can't be created, because a file and a directory would have the same name")
+        self._before.setdefault(path, self.text(path) or "")
+        self.files[path] = text
+        self._paths.add(path)
+
+
+def _edited(text: str, edit: Edit, repeats: int) -> str:
+    if isinstance(edit, Patch):
+        return apply_patch(text, edit)
+    if not "".join(_searched(edit)).strip():  # such a block appends, unless it holds the whole new file
+        alone = apply_replacement("", edit)
+        if recaps.DEFINITION.search(text) and recaps.is_complete(alone, text):
+            return alone
+    return apply_replacement(text, edit, repeats)
+
+
+def _fits(text: str, edit: Edit) -> bool:
+    """Whether the lines that an edit searches for occur in a text, once or more often."""
+    try:
+        _edited(text, edit, repeats=len(text))
+    except BadEdit:
+        return False
+    return True
+
+
+def _searched(change: Change) -> tuple[str, ...]:
+    """A key that is equal for edits that search for the same lines."""
+    return change.lines[: change.dividers[0]] if isinstance(change, Replacement) else ()

@@ -1,0 +1,144 @@
+"""Extracts the program from a model's answer.
+
+The answer may contain markdown fences of all usual shapes, raw code with or without prose around it, reasoning blocks
+and special tokens. ``None`` means that it contains no code. Nothing is executed or repaired: the result is a slice of
+the answer, or several parts of it joined together. The only things removed are the byte order mark, CR before LF, outer
+blank lines, and the indentation or quote marks of the fence.
+
+`turn` removes the text around the actual answer: reasoning before it, and special tokens with the text after them.
+`blocks` finds the code, and `choice` decides which block is the program. The patterns of all languages are in `syntax`.
+A program in a different language is the last resort, because it is what the model answered.
+
+Limits. This is not a parser: it uses line patterns, and a scanner that knows comments and strings. It can mistake
+unfenced prose for code, or the reverse; in doubt, text is kept. Comments alone do not count as code, nor does unfenced
+code in a different language. If the chat template opened the reasoning and the text ends before the closing tag, the
+reasoning can't be distinguished from an answer, unless the engine restored the opening tag. Files that have to stay
+separate (a header, one Java class per block) are not merged.
+
+Samples that are too long are refused first, because extraction takes time and memory in halo-forge itself, where no
+sandbox limits them. Every step takes linear time: patterns are anchored to a line or possessive, and searches beyond a
+fence stop after a fixed number of fences.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import threading
+from dataclasses import dataclass, replace
+
+from halo_forge.answers.extract.blocks import labels, parse_blocks, strip_blank_lines, unfenced_blocks, unwrap
+from halo_forge.answers.extract.choice import Wanted, choose
+from halo_forge.answers.extract.turn import strip_reasoning as strip_reasoning
+from halo_forge.answers.extract.turn import without_special_tokens
+from halo_forge.languages import Language
+from halo_forge.types import Outcome, Problem, Sample, SampleForm
+
+
+def is_only_reasoning(text: str) -> bool:
+    """Whether a text ends within its reasoning, and so contains no answer."""
+    return strip_reasoning(normalize(text)) is None
+
+
+def labelled_language(text: str, expected: Language | None = None) -> Language | None:
+    """The language that the code fences of an answer name; None if they name none. Reasoning is ignored.
+
+    It is `expected` if any fence names it, and otherwise that of the last fence. Shell blocks count only if there are
+    no others, because they usually show how to run the program. This is much cheaper than extraction.
+    """
+    named = labels(strip_reasoning(normalize(text[:MAX_CHARACTERS])) or "")
+    if expected in named:
+        return expected
+    return next((label for label in reversed(named) if label is not Language.BASH), named[0] if named else None)
+
+
+def as_answered(problem: Problem, sample: Sample) -> Problem:
+    """The problem with its language set to that of the answer, if the problem allows any language."""
+    if not problem.any_language or sample.form is not SampleForm.SOLUTION:
+        return problem
+    language = labelled_language(sample.text, problem.language)
+    if language is None or language in (problem.language, Language.BASH):  # a shell block shows how to run a program
+        return problem
+    return replace(problem, language=language, preamble=None, any_language=False)
+
+
+def extract_code(text: str, language: str, entry_point: str | None = None) -> str | None:
+    """The program in a model's answer, or None if it contains no code."""
+    return _extract(text, Wanted(Language(language), entry_point))
+
+
+def _extract(text: str, wanted: Wanted) -> str | None:
+    answer, language = strip_reasoning(normalize(text)), wanted.language
+    if answer is None:
+        return None
+    blocks, outside = parse_blocks(strip_blank_lines(unwrap(without_special_tokens(answer, language))), language)
+    return (
+        choose(blocks, wanted, worst=3)
+        # No fence contains a program in this language, so search the text between them.
+        or choose(unfenced_blocks(outside, language), wanted, worst=3)
+        or choose(blocks, wanted, worst=4)
+    )
+
+
+def normalize(text: str) -> str:
+    """The text without a byte order mark, and with LF for CRLF."""
+    return text.removeprefix("\ufeff").replace("\r\n", "\n")
+
+
+THINKING_CUT = "thinking cut: the answer ends before its thinking does, so there is no code in it"
+MAX_CHARACTERS = 8 * 1024 * 1024  # in a sample's text; a hundred times as much as models write
+# Each thread's last extraction is kept, because a sample is judged right after its digest is taken.
+_last_extraction = threading.local()
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """Why a sample has no program to compile, and the outcome that it gets for that."""
+
+    outcome: Outcome
+    detail: str
+
+
+def extract_program(problem: Problem, sample: Sample) -> str | Refusal:
+    """The program in a sample: the code in an answer, or a completion's text, to be appended to the prompt."""
+    length = len(sample.text)
+    if length > MAX_CHARACTERS:
+        detail = f"the source has {length} characters; more than {MAX_CHARACTERS} are not looked at"
+        return Refusal(Outcome.COMPILE_ERROR, detail)
+    if sample.form is SampleForm.PROGRAM:
+        return sample.text if sample.text.strip() else Refusal(Outcome.NO_CODE, "no code in the answer")
+    if sample.form is SampleForm.COMPLETION:
+        return without_special_tokens(sample.text, problem.language)
+    has_input = problem.interactor is not None or any(case.stdin.strip() for case in problem.cases)
+    arguments = (sample.text, Wanted(problem.language, problem.entry_point, problem.tests, has_input))
+    if getattr(_last_extraction, "arguments", None) != arguments:
+        _last_extraction.arguments, _last_extraction.code = arguments, _extract(*arguments)
+    code: str | None = _last_extraction.code
+    if code is None:
+        return Refusal(Outcome.NO_CODE, THINKING_CUT if is_only_reasoning(sample.text) else "no code in the answer")
+    return code
+
+
+def full_source(problem: Problem, sample: Sample, program: str) -> str:
+    """The complete source: prompt and completion, or the `program` alone if the sample is not a completion."""
+    return problem.prompt + program if sample.form is SampleForm.COMPLETION else program
+
+
+def program_digest(problem: Problem, sample: Sample) -> str | None:
+    """A digest of everything in a sample that its verdict depends on; ``None`` if the sample has no program.
+
+    It has 32 hexadecimal digits. Samples with the same digest answer the same problem with exactly the same program, in
+    the same form, so the program is joined with the problem in the same way. If the problem has its own test command,
+    the digest covers the whole answer, because the command can read it. It also covers the whole answer if the answer
+    chooses its language, and if the problem is a project.
+    """
+    left_out = () if sample.episode is None else sample.episode.left_out  # the verdict names them
+    if problem.work is not None:  # the edits of earlier tries count too
+        answers = (problem.id, sample.form, *(turn.answer for turn in problem.history), sample.text, *left_out)
+        return hashlib.sha256(ascii(answers).encode()).hexdigest()[:32]
+    answered = as_answered(problem, sample)
+    program = extract_program(answered, sample)
+    if isinstance(program, Refusal):
+        return None
+    answer = "" if problem.custom is None and answered is problem else sample.text
+    text = f"{sample.form} {len(problem.id)} {len(program)} {problem.id}{program}{answer}{''.join(left_out)}"
+    return hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()[:32]

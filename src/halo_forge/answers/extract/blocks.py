@@ -1,0 +1,324 @@
+"""Finds the blocks of code in an answer, in fences of all usual shapes or unfenced between lines of prose.
+
+It recognises comments and strings, so a fence or a line of prose inside them does not end a block.
+"""
+
+import re
+from itertools import islice
+from typing import NamedTuple
+
+from halo_forge.answers.extract.literals import literal_at, open_literal
+from halo_forge.answers.extract.syntax import PROSE, START, TEXT_TAGS, WEAK
+from halo_forge.languages import NAMES, Language
+
+_MAX_FENCES = 20_000  # limits memory use on absurd input
+_MAX_FENCES_IN_LITERAL = 20
+_FENCE = re.compile(r"^(?P<prefix>[^\n`~]*+)(?P<mark>`{3,}|~{3,})(?P<info>[^\n]*)$", re.M)
+Fence = re.Match[str]  # a line with a fence: the mark itself, and the text before and after it
+_QUOTED_FENCE = re.compile(r"^ {0,3}> ?(?:`{3}|~{3})", re.M)
+_WRAPPED = re.compile(
+    r"\s*+(?:`(?P<line>[^`\n]++)`\s*|<(?P<tag>answer|solution|response|code)>(?P<text>.*)</(?P=tag)>\s*)", re.S
+)
+# The examples of OpenCompass's prompt for MBPP have quotes around each program, and models copy that.
+_QUOTED_PROGRAM = re.compile(r"\s*+'((?:def|import|from|class) .*)'\s*", re.S)
+_LIST_ITEM = re.compile(r"[ \t]*(?:[-*+]|\d{1,3}[.)])[ \t]+")
+
+
+class Block(NamedTuple):
+    """A block of code, the language or other known tag of its fence, if any, and whether that fence is closed."""
+
+    code: str
+    tag: str | None
+    closed: bool = True
+
+
+class Extent(NamedTuple):
+    """Where a block's content ends, where the text after it starts, and the index of the first fence there."""
+
+    end: int
+    after: int
+    next_fence: int
+    closed: bool = True
+
+
+def strip_blank_lines(code: str) -> str:
+    """The code without outer blank lines. The indentation of the first line and the end of the last one are kept."""
+    stripped = code.lstrip()
+    start = code.rfind("\n", 0, len(code) - len(stripped)) + 1
+    newline = code.find("\n", len(code.rstrip()))
+    return code[start : newline + 1 if newline >= 0 else None] if stripped else ""
+
+
+def unwrap(text: str) -> str:
+    """The text without anything that encloses all of it: a tag, inline backticks, quotes or markdown quote marks."""
+    if _QUOTED_FENCE.search(text):
+        text = re.sub(r"^ {0,3}> ?", "", text, flags=re.M)
+    if whole := _WRAPPED.fullmatch(text):
+        text = whole["line"] or whole["text"]
+    elif quoted := _QUOTED_PROGRAM.fullmatch(text):
+        text = quoted[1]
+    return text
+
+
+def parse_blocks(text: str, language: Language) -> tuple[list[Block], str]:
+    """The blocks of an answer, and the text outside its fences."""
+    fences = find_fences(text)
+    blocks: list[Block] = []
+    outside: list[str] = []
+    position = i = 0
+    outer_fence = ""  # the long fence around an answer that is shown as markdown, with fences of its own
+    code = _first_code_line(text, language)
+    if code is not None and (not fences or code < fences[0].start()):
+        end = _end_of_block(text, fences, 0, code, language, mark="")
+        if end is None:
+            return unfenced_blocks(text, language), ""
+        i, position = end, fences[end].start()
+        if _only_closes(fences, end):  # the prompt opened the block
+            blocks.append(Block(strip_blank_lines(text[_code_start(text, language) : position]), language))
+            i, position = end + 1, fences[end].end()
+        else:
+            blocks += unfenced_blocks(text[:position], language)
+    while i < len(fences):
+        fence = fences[i]
+        i += 1
+        margin = opening_indent(fence)
+        if margin is None or fence["mark"] == outer_fence:
+            continue
+        tag, first_line = _read_info(fence, language)
+        if tag in ("markdown", "md") and len(fence["mark"]) > 3:
+            outer_fence = fence["mark"]
+            continue
+        outside.append(text[position : fence.start()])
+        if first_line.endswith(fence["mark"]):  # the whole block on one line
+            blocks.append(Block(first_line.removesuffix(fence["mark"]).strip(), tag))
+            position = fence.end()
+            continue
+        extent = read_block(text, fences, i, tag if isinstance(tag, Language) else language)
+        body = first_line + text[fence.end() : extent.end]
+        position, i = extent.after, extent.next_fence
+        blocks.append(Block(strip_blank_lines(dedent(body, margin)), tag, extent.closed))
+    outside.append(text[position:])
+    return [block for block in blocks if block.code], "\n\n".join(outside)
+
+
+def find_fences(text: str) -> list[Fence]:
+    """All lines that contain a fence mark, whether the mark opens a block, closes one or is only text."""
+    return list(islice(_FENCE.finditer(text), _MAX_FENCES))
+
+
+def read_block(text: str, fences: list[Fence], i: int, language: Language | None) -> Extent:
+    """The extent of the block that fence ``i - 1`` opens. Without a language, the block is a document or data."""
+    end = _closing_fence(text, fences, i, language)
+    if language is not None and (inline := _fence_after_code(text, fences, i, end, language)) is not None:
+        return Extent(fences[inline].start("mark"), fences[inline].end(), inline + 1)
+    if end is None:
+        start, mark = fences[i - 1].end(), fences[i - 1]["mark"]
+        body = text[start:].rstrip()
+        closed = body.endswith((mark[:3], "\n``"))  # at the end of a line of code, or too short
+        return Extent(start + len(body.rstrip(mark[0])) if closed else len(text), len(text), len(fences), closed)
+    if _has_known_tag(fences[end]):  # it opens the next block
+        return Extent(fences[end].start(), fences[end].start(), end)
+    return Extent(fences[end].start(), fences[end].end(), end + 1)
+
+
+def labels(text: str) -> list[Language]:
+    """The languages that the fences of a text name, in their order."""
+    tags = (_tag(fence["info"]) for fence in find_fences(text))
+    return [NAMES[tag] for tag in tags if tag in NAMES]
+
+
+def dedent(body: str, margin: str) -> str:
+    """Remove the fence's indentation, unless the author did not indent the code with the fence."""
+    lines = body.split("\n") if margin else []
+    if not lines or not all(line.startswith(margin) or not line.strip() for line in lines):
+        return body
+    return "\n".join(line[len(margin) :] for line in lines)
+
+
+def _has_known_tag(fence: Fence) -> bool:
+    """Whether a fence has a known tag, so that it opens a block. "```" and "``` Now compile it." may close one."""
+    return _tag(fence["info"]) in NAMES or _tag(fence["info"]) in TEXT_TAGS
+
+
+def _tag(info: str) -> str:
+    words = info.split(None, 1)
+    word = re.split(r"[:,({]", words[0].strip("{}.").lower(), maxsplit=1)[0] if words else ""
+    word = word.removeprefix("language-").removeprefix("lang-")
+    return word if word in NAMES else word.rpartition(".")[2]
+
+
+def _read_info(fence: Fence, language: Language) -> tuple[str | None, str]:
+    """The tag of a block, and any code on the fence's own line."""
+    info = fence["info"].strip()
+    start = START[language.about.syntax]
+    if not info or start.match(info):
+        return None, info
+    tag = _tag(info)
+    rest = info.partition(" ")[2]
+    known = NAMES.get(tag) or (tag if tag in TEXT_TAGS else None)
+    return known, rest if start.match(rest) or rest.endswith(fence["mark"]) else ""
+
+
+def opening_indent(fence: Fence) -> str | None:
+    """The indentation of a fence that opens a block; None if it does not open one."""
+    if not fence["prefix"].strip():
+        return fence["prefix"]
+    if _LIST_ITEM.fullmatch(fence["prefix"]):
+        return " " * len(fence["prefix"])
+    # "Here it is: ```cpp" at the end of a line of prose opens a block, "put it between ```cpp and ```" does not.
+    words = len(fence["info"].split())
+    opens = (words == 1 and _has_known_tag(fence)) or (words == 0 and fence["prefix"].rstrip().endswith(":"))
+    return "" if opens else None
+
+
+def _only_closes(fences: list[Fence], i: int) -> bool:
+    """Whether a fence after unfenced code closes that code instead of opening a block.
+
+    It does if it starts an odd number of consecutive fences without a tag.
+    """
+    bare = 0
+    while i + bare < len(fences) and not fences[i + bare]["info"].strip():
+        bare += 1
+    return bare % 2 == 1
+
+
+def _closing_fence(text: str, fences: list[Fence], i: int, language: Language | None) -> int | None:
+    """The index of the fence that closes the block opened by fence ``i - 1``; None if there is none.
+
+    A fence that is shorter than the opening one counts only if no other fence closes the block.
+    """
+
+    def closed_by(mark: str) -> int | None:
+        if language is None:
+            return _end_of_document(fences, i, mark)
+        return _end_of_block(text, fences, i, fences[i - 1].end(), language, mark)
+
+    mark = fences[i - 1]["mark"]
+    end = closed_by(mark)
+    return closed_by(mark[:3]) if len(mark) > 3 and (end is None or _has_known_tag(fences[end])) else end
+
+
+def _end_of_document(fences: list[Fence], i: int, mark: str) -> int | None:
+    """The index of the fence that closes a block of text or data. Indented or paired fences are part of its text."""
+    depth, margin = 0, len(fences[i - 1]["prefix"].expandtabs(4))
+    for k in range(i, len(fences)):
+        prefix = fences[k]["prefix"].expandtabs(4)
+        if not prefix.strip() and len(prefix) < margin + 4 and fences[k]["mark"].startswith(mark):
+            opens = fences[k]["info"].strip() or (depth == 0 and _opens_example(fences, k))
+            depth += 1 if opens else -1
+            if depth < 0:
+                return k
+    return None
+
+
+def _opens_example(fences: list[Fence], k: int) -> bool:
+    """Whether a fence without a tag seems to open a block: a blank line or a colon precedes it, and text follows."""
+    if len(fences) < k + 3 or fences[k + 1]["info"].strip():
+        return False
+    text, start, end = fences[k].string, fences[k].start(), fences[k].end()
+    return text.endswith(("\n\n", ":\n"), 0, start) and text[end + 1] != "\n"
+
+
+def _fence_after_code(text: str, fences: list[Fence], i: int, end: int | None, language: Language) -> int | None:
+    """Check whether code fence number `i` ends a line of code and closes its block. Returns `i` if so, else None.
+
+    Such a fence counts only if no fence on a line of its own closes the block.
+    """
+    if i >= len(fences) or i == end or (end is not None and not _has_known_tag(fences[end])):
+        return None
+    fence = fences[i]
+    if fence["mark"] != fences[i - 1]["mark"] or fence["info"].strip() or not fence["prefix"].strip():
+        return None
+    return None if literal_at(text, fences[i - 1].end(), fence.start("mark"), language) else i
+
+
+def _end_of_block(text: str, fences: list[Fence], i: int, start: int, language: Language, mark: str) -> int | None:
+    """The index of the fence that ends the code from ``start`` on. Fences in strings and comments do not count."""
+    while i < len(fences):
+        inside = None
+        if not fences[i]["prefix"].strip() and fences[i]["mark"].startswith(mark):
+            inside = _skip_literal(text, fences, i, start, language)
+            if inside is None:
+                return i
+        start, i = inside or (start, i + 1)
+    return None
+
+
+def _skip_literal(text: str, fences: list[Fence], i: int, start: int, language: Language) -> tuple[int, int] | None:
+    """The end of the literal that contains fence ``i``, and the index of the next fence; None if there is no literal.
+
+    A literal that was left open by mistake must not swallow the rest of the answer. So a literal has to end, and the
+    backtick fences in it have to form pairs. (Tildes also underline titles.)
+    """
+    rest = open_literal(text, start, fences[i].start(), language)
+    if rest is None:
+        return None
+    paired = True
+    for k in range(i, min(i + _MAX_FENCES_IN_LITERAL, len(fences))):
+        if fences[k]["mark"][0] == "`":
+            paired = not paired
+            if paired and fences[k]["info"].strip():
+                return None
+        stop = fences[k + 1].start() if k + 1 < len(fences) else len(text)
+        if end := rest.match(text, fences[k].end(), stop):
+            return (end.end(), k + 1) if paired else None
+    return None
+
+
+def _first_code_line(text: str, language: Language) -> int | None:
+    """Where raw code starts; None if there is none. The first line needs less evidence than the others."""
+    first_line = text.rfind("\n", 0, len(text) - len(text.lstrip())) + 1
+    code = WEAK[language.about.syntax].match(text, first_line) or START[language.about.syntax].search(text)
+    return code.start() if code else None
+
+
+def _code_start(text: str, language: Language) -> int | None:
+    """The end of the prose before the first line of raw code; None if there is no code."""
+    syntax = language.about.syntax
+    code = _first_code_line(text, language)
+    if code is None:
+        weak = WEAK[syntax].search(text)
+        if weak is None:
+            return None
+        code = weak.start()
+    block_start = 0
+    for prose in PROSE[syntax].finditer(text, 0, code):
+        if open_literal(text, block_start, prose.start(), language):
+            break
+        block_start = prose.end()
+    return block_start
+
+
+def unfenced_blocks(text: str, language: Language) -> list[Block]:
+    """The blocks of unfenced code between paragraphs of prose."""
+    syntax = language.about.syntax
+    block_start = _code_start(text, language)
+    if block_start is None:
+        return []
+    scanned = block_start
+    blocks = []
+    for prose in PROSE[syntax].finditer(text, block_start):
+        if prose.start() < scanned or text.startswith("\\\n", max(0, prose.start() - 2)):
+            continue
+        if rest := open_literal(text, scanned, prose.start(), language):
+            end = rest.match(text, prose.start())
+            scanned = end.end() if end else len(text)
+        else:
+            blocks.append(text[block_start : prose.start()])
+            block_start = scanned = prose.end()
+    blocks.append(text[block_start:])
+    return [Block(strip_blank_lines(code), None) for code in blocks if looks_like_code(code, language)]
+
+
+def looks_like_code(text: str, language: Language) -> bool:
+    """Whether text without a tag is code.
+
+    One line of a form that never occurs in prose is enough, or several lines of forms that are rare in prose.
+    """
+    syntax = language.about.syntax
+    if START[syntax].search(text):
+        return True
+    comment = language.about.comment
+    lines = [line for line in text.split("\n") if line.strip() and not line.lstrip().startswith(comment)]
+    weak = sum(1 for line in lines if WEAK[syntax].match(line))
+    return bool(lines) and (2 * weak >= len(lines) or all(WEAK[syntax].match(lines[i]) for i in (0, -1)))

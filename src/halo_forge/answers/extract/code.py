@@ -1,0 +1,190 @@
+"""Finds what a block of code defines, needs and does, with patterns instead of a parser."""
+
+from __future__ import annotations
+
+import builtins
+import re
+import sys
+from collections.abc import Container
+from functools import cached_property
+from itertools import pairwise
+
+from halo_forge.answers.extract.literals import without_literals
+from halo_forge.answers.extract.syntax import NAMES, READS, REPLACES_INPUT, WRITES
+from halo_forge.languages import Language
+
+# A script is code in a language whose programs start at the first line, not at a main function. These patterns match
+# its lines outside functions that do more than define and assign.
+_ASSIGNS = r"[^=(;\n]*=(?!=)[^;\n]*;?[ \t]*$"
+_STATEMENT = {
+    "code": re.compile(
+        r"^(?!(?:async[ \t]+)?(?:def|function|class|from|import|export|interface|type|enum|declare|using|namespace)\b"
+        rf"|{_ASSIGNS})[^\s)\]}}@#/][^\n]*[({{:]",
+        re.M,
+    ),
+    "bash": re.compile(r"^(?!function\b|[\w-]+[ \t]*\(\)|\w+=\S*$|read\b[^;&|\n]*$|[-\d. \t]+$)[^\s}#]", re.M),
+}
+# Variables that a script assigns outside functions: read a b; const [a, b] = ...; a, b: int = ...
+_VARIABLES = re.compile(
+    r"^read\b((?:[ \t]+[\w-]+)+)"
+    r"|^(?:(?:const|let|var|export)[ \t]+)*+[\[{(]?([A-Za-z_$][\w$, \t]*+)[\]})]?[ \t]*+(?::[^=\n]*+)?=(?![=>])",
+    re.M,
+)
+# All places that bind names: assignments, loops, parameters.
+_BINDS = re.compile(
+    r"(?:^|[;:{,])[ \t]*+([\w$*][\w$*, \t]*+)(?::[^=\n,]*+)?=(?![=>])"
+    r"|\(([^()\n]*+)\)[ \t]*+(?:=(?!=)|[^()=\n]*+=>)|\b([\w$]++)[ \t]*+(?::=|=>)"
+    r"|\bfor\b((?:(?!\b(?:in|of|for)\b)[^\n:;=])*+)"
+    r"|\b(?:def|function|catch)\b[^(\n]*+\(([^)]*+)|\b(?:lambda|global|nonlocal)\b([^:\n]*+)"
+    r"|\b(?:as|class|read|local)[ \t]+([\w$ \t]++)",
+    re.M,
+)
+_ANNOTATION = re.compile(r":[^,\n]*")
+_WORD = re.compile(r"[\w$]+")
+_NO_MEMBER = r"(?<![\w.])(?<!->)(?<!::)"
+_USED = re.compile(rf"{_NO_MEMBER}[A-Za-z_]\w*+(?![ \t]*=[^=])")  # also skips names of keyword arguments
+# In languages with typed declarations not all variables are found, so only calls and types count as used.
+_USED_TYPED = re.compile(rf"{_NO_MEMBER}(?:[A-Z]\w*+|[a-z_]\w*+(?=[ \t]*\())")
+_BUILT_IN = frozenset(dir(builtins))
+_RELATIVE = re.compile(r"[^\n;]*?(?:from|require\(|import\(?)[ \t]*['\"]\.")
+_PART = re.compile(r"^(?=[^\s)\]}{])", re.M)
+_LEADS = re.compile(r"@|#\[|template\b|\s*$")  # such a line belongs to the statement after it
+
+
+class Code:
+    """A block of code. Its properties are computed when they are first needed, and then cached."""
+
+    def __init__(self, text: str, language: Language, rank: int = 0, *, closed: bool = True) -> None:
+        self.text, self.language, self.rank, self.closed = text, language, rank, closed
+        self.is_script = language.about.main is None
+
+    @cached_property
+    def masked(self) -> str:
+        """The code with spaces in place of comments and strings, so that all positions stay the same."""
+        return without_literals(self.text, self.language)
+
+    @cached_property
+    def _names(self) -> tuple[dict[str, None], set[str]]:
+        defined: dict[str, None] = {}  # a dict, to keep the order
+        imported: set[str] = set()
+        for match in NAMES[self.language.about.syntax].finditer(self.masked):
+            if match.lastgroup is None:
+                defined[match[match.lastindex or 0]] = None
+            elif not self._imports_own_file(match):
+                imported.update(_WORD.findall(match[match.lastgroup]))
+        return defined, imported
+
+    def _imports_own_file(self, line: re.Match[str]) -> bool:
+        """Whether an import refers to a different file of the answer, which does not exist when the program runs.
+
+        In Python, every module outside the standard library is taken for such a file.
+        """
+        if self.language is Language.PYTHON:
+            module = _WORD.match(line["module"] or line["imports"])
+            return module is not None and module[0] not in sys.stdlib_module_names
+        return _RELATIVE.match(self.text, line.start()) is not None
+
+    @property
+    def name(self) -> str | None:
+        """The first name that the code defines."""
+        return next(iter(self._names[0]), None)
+
+    def last(self, names: Container[str]) -> str | None:
+        """Of `names`, the one that the code defines last."""
+        return next((name for name in reversed(self._names[0]) if name in names), None)
+
+    @cached_property
+    def defined(self) -> set[str]:
+        """The names of the functions, types and constants that the code defines."""
+        return set(self._names[0])
+
+    @property
+    def imported(self) -> set[str]:
+        """The names that the code imports. An ``#include`` line adds the name "include"."""
+        return self._names[1]
+
+    @cached_property
+    def variables(self) -> set[str]:
+        """The variables that a script assigns outside functions."""
+        found = _VARIABLES.finditer(self.masked) if self.is_script else ()
+        return {name for match in found for name in _WORD.findall(match[1] or match[2])} - self.imported
+
+    @cached_property
+    def words(self) -> set[str]:
+        """The set of all words in the code, including its comments and strings.
+
+        The word "include" is always added, so that the #include lines of earlier blocks count as needed.
+        """
+        return {*_WORD.findall(self.text), "include"}
+
+    @cached_property
+    def bound(self) -> set[str]:
+        """The names that the code assigns anywhere, including parameters and loop variables."""
+        binding = "\n".join(match[match.lastindex or 0] for match in _BINDS.finditer(self.masked))
+        return set(_WORD.findall(_ANNOTATION.sub("", binding)))
+
+    @cached_property
+    def undefined(self) -> set[str]:
+        """The names that the code uses but does not define, including those of the language, such as keywords."""
+        used = {*(_USED if self.is_script else _USED_TYPED).findall(self.masked), "include"}
+        if self.language is Language.PYTHON:  # an earlier block may have had a variable called sum
+            used -= {name for name in used & _BUILT_IN if f"{name}(" in self.masked}
+        return used - self.bound - self.defined - self.imported - self.variables
+
+    @cached_property
+    def is_program(self) -> bool:
+        """Whether the code runs something, and does not only contain definitions."""
+        if not self.is_script:
+            return self.language.about.main in self.defined
+        return _STATEMENT["bash" if self.language is Language.BASH else "code"].search(self.masked) is not None
+
+    @cached_property
+    def reads(self) -> bool:
+        """Whether the code reads standard input, and does not replace that input with an example."""
+        if self.language is Language.BASH:  # nearly every command may read
+            return "RANDOM" not in self.masked or "read" in self.masked
+        named = "/dev/stdin" in self.text or "://stdin" in self.text
+        return (named or READS.search(self.masked) is not None) and not REPLACES_INPUT.search(self.masked)
+
+    @cached_property
+    def writes(self) -> bool:
+        """Whether the code prints output."""
+        return self.language is Language.BASH or WRITES.search(self.masked) is not None
+
+    @cached_property
+    def lines(self) -> list[str]:
+        """The lines of the code that are not blank after comments and strings are removed."""
+        return [line.rstrip() for line in self.masked.split("\n") if line.strip()]
+
+    @cached_property
+    def _flat(self) -> str:
+        return "".join(f"\n{line.lstrip()}" for line in self.lines) + "\n"
+
+    def continues(self, excerpt: Code) -> bool:
+        """Whether `excerpt` repeats lines of this code, but ends within a definition or was taken out of one."""
+        position = self._flat.find(excerpt._flat) if excerpt.lines else -1
+        if position < 0:
+            return False
+        first = self._flat.count("\n", 0, position)
+        indentation = _indentation(self.lines[first])
+        next_lines = self.lines[first + len(excerpt.lines) :][:1]
+        cut = any(_indentation(line) > indentation or line.lstrip()[0] in ")]}" for line in next_lines)
+        return cut or indentation > _indentation(excerpt.lines[0])
+
+    def replaces(self, other: Code | None) -> bool:
+        """Whether this function has as many parameters as `other`, an older function of the same name."""
+        return other is not None and self._parameters() == other._parameters()
+
+    def _parameters(self) -> int:
+        found = re.search(rf"\b{re.escape(self.name or '')}\b[^(\n]{{0,100}}\(([^()]*)\)", self.masked)
+        return len(found[1].split(",")) if found and found[1].strip() else 0
+
+    def parts(self) -> list[Code]:
+        """The code split into its top-level functions, classes and statements, each with its decorators."""
+        starts = [match.start() for match in _PART.finditer(self.masked)]
+        ends = [end for start, end in pairwise([*starts, len(self.text)]) if not _LEADS.match(self.masked, start, end)]
+        return [Code(self.text[start:end], self.language) for start, end in pairwise([0, *ends[:-1], len(self.text)])]
+
+
+def _indentation(line: str) -> int:
+    return len(line) - len(line.lstrip())

@@ -1,0 +1,175 @@
+"""Finds the answer in a model's turn, by removing the thinking and the special tokens around it.
+
+The answer starts after the thinking and the opening tokens, and stops at the token that ends the turn. Marks and tokens
+that prose quotes, or that are in a string or comment of the program, are ordinary text.
+"""
+
+from __future__ import annotations
+
+import re
+
+from halo_forge import thinking
+from halo_forge.answers.extract.blocks import looks_like_code
+from halo_forge.answers.extract.literals import literal_at
+from halo_forge.languages import Language
+
+# Marks in plain words start thinking only at the start of a text, where `thinking.marks_of` finds them.
+_STARTS = {marks.start.lower(): marks for marks in thinking.MARKS if not marks.start[0].isalpha()}
+_ENDS = {marks.end.lower(): marks for marks in (*thinking.MARKS, *thinking.WITHOUT_TOKENS)}
+_FINAL = r"<\|channel\|>final(?:[^<\n]{0,40}<\|constrain\|>)?[^<\n]{0,40}<\|message\|>"  # the channel may name a format
+
+
+def _any_of(marks: list[str]) -> str:
+    """A pattern that matches any of the marks. Tags such as ``<think>`` match in any letter case, others exactly.
+
+    Models vary the case of tags that a prompt asks for, but ``a[think]`` is code.
+    """
+    return "|".join(f"(?i:{mark})" if re.fullmatch(r"</?\w+>", mark) else re.escape(mark) for mark in marks)
+
+
+_FENCE_OR_MARK = re.compile(
+    r"^[ \t]*+(?P<fence>`{3,}|~{3,})"
+    rf"|(?=[<\[\u25c1at])(?:(?P<start>{_any_of([marks.start for marks in _STARTS.values()])})"
+    rf"|(?!assistant to=user<)(?P<end>{_FINAL}|{_any_of([marks.end for marks in _ENDS.values()])}))",
+    re.M,
+)
+_OPENS_STRING = re.compile(r"""(?:["'(\[{=,+;\\]|(?<!``)`)\Z""")
+_MENTION = re.compile(r" [a-z]")  # prose that continues after a mark, as in "<think> tags are removed"
+
+
+def strip_reasoning(text: str) -> str | None:
+    """The answer without its thinking; None if the thinking never ended and no answer came before it.
+
+    An end mark without a start mark ends thinking that the chat template opened. A start mark counts only at the start
+    or end of a line, outside fences, and not directly after a character that can open a string.
+    """
+    opened = thinking.marks_of(text)
+    kept = [text[: text.rfind("\n", 0, len(text) - len(text.lstrip())) + 1]] if opened else []
+    start, fence = 0, ""
+    mentioned = answered = False
+    for match in _FENCE_OR_MARK.finditer(text):
+        ends = match["end"] and _ENDS.get(match["end"].lower(), thinking.HARMONY)
+        if opened:
+            if ends is opened and not _is_between_quotes(text, match):
+                opened, start, fence = None, match.end(), _fence_at(text, match.end())
+        elif match["fence"]:
+            answered = answered or bool(fence)
+            names_language = text[match.end() : match.end() + 1].isalpha()  # such a fence never closes a block
+            fence = "" if fence and match["fence"].startswith(fence) and not names_language else fence or match["fence"]
+        elif ends:
+            if not (kept or mentioned or _is_quoted(text, match)):
+                start, fence, answered, mentioned = match.end(), _fence_at(text, match.end()), False, True
+        elif not fence and _opens_thinking(text, match) and not (answered and _MENTION.match(text, match.end())):
+            kept.append(text[start : match.start()])
+            opened = _STARTS[match["start"].lower()]
+        else:
+            mentioned = True  # code or prose mentions the start mark, so a later end mark is only a mention too
+    if opened:
+        return "".join(kept) if answered else None
+    return "".join(kept) + text[start:].lstrip("\r\n") if start else text
+
+
+def _fence_at(text: str, position: int) -> str:
+    """The three backticks of a code fence if `text` has them at `position`; otherwise an empty string."""
+    return "```" if text.startswith("```", position) else ""
+
+
+def _line_around(text: str, mark: re.Match[str]) -> tuple[str, str]:
+    """The text before and after a mark on its line, without fences."""
+    before = text[max(0, mark.start() - 200) : mark.start()].rpartition("\n")[2]
+    after = text[mark.end() : mark.end() + 200].partition("\n")[0]
+    return before.replace("```", ""), after.partition("```")[0]
+
+
+def _is_between_quotes(text: str, mark: re.Match[str]) -> bool:
+    """Whether a mark is in quotes on its line: `</think>`, '</think>', r"</think>\\s*", "a </think> b"."""
+    before, after = _line_around(text, mark)
+    if "'" in before and (after.startswith("'") or (before.endswith("'") and "'" in after)):
+        return True
+    return any(before.count(quote) % 2 == 1 and quote in after for quote in '"`')
+
+
+def _is_quoted(text: str, mark: re.Match[str]) -> bool:
+    """Whether a mark is in quotes on its line, or at the end of a string that may have started on an earlier line."""
+    return _is_between_quotes(text, mark) or re.match(r"""\\|["'`]++(?!\w)""", _line_around(text, mark)[1]) is not None
+
+
+def _opens_thinking(text: str, mark: re.Match[str]) -> bool:
+    before = text[max(0, mark.start() - 200) : mark.start()]
+    line = _TURN_START.sub("", before.rpartition("\n")[2])
+    ends_line = text.startswith("\n", mark.end()) and mark[0].startswith("<")
+    return (not line.strip() or ends_line) and not _OPENS_STRING.search(before.rstrip()[-3:])
+
+
+# Special tokens: nearly all models write them as <|name|>, DeepSeek with full-width bars.
+_TOKEN = (
+    r"<\|[A-Za-z][\w|]{0,40}?\|>|\[\|endofturn\|\]|<\uff5c[^\uff5c\n]{1,40}\uff5c>|</s>|<(?:start|end)_of_turn>"
+    r"|<(?:eos|EOT|eoa|seed:[be]os|file_sep|turn\||\|turn|end_of_sentence|SPECIAL_\d\d)>|^</assistant>|\[e~\["
+    r"|^\[/?INST\]|\[END FINAL RESPONSE\]"
+)
+# A token before any text opens the answer, unless its name says that it ends a turn or starts another role's turn.
+_TURN_START = re.compile(
+    r"\A(?:\s*+(?:<\|open\|>(?:response|message[^<\n]{0,40})<\|sep\|>|<\|(?:end_header_id|header_end|end_of_role)\|>"
+    r"|<\|(?!\w{0,40}(?i:end|eo[mst]|sep|close|return|call|user|system|observation|pad|fim|repo|box))\w{1,40}\|>"
+    r"|<s>|<bos>|<seed:bos>|<start_of_turn>|<\|turn>|\[/INST\]|<\uff5cAssistant\uff5c>)(?:assistant|model)?)+"
+)
+# Tokens that enclose a part of the answer. Unlike those that start the next turn or document, they do not end it.
+_OPENS_PART = (
+    r"<\|(?!\w{0,40}(?i:turn|header|role|of_text|im_start|assistant|user|system))"
+    r"(?i:(?:start|begin)_\w{1,40}|\w{1,40}_(?:start|begin)|python_tag)\|>"
+)
+_BOX = re.compile(r"<\|begin_of_box\|>(?P<text>[^<]*+(?:<(?!\|)[^<]*+)*)<\|end_of_box\|>")
+_FENCE_OR_TOKEN = re.compile(
+    r"(?P<fence>^[ \t]*+(?:`{3,}|~{3,}))"
+    rf"|(?P<part>{_OPENS_PART}|<\|(?:end_of_box|box_end)\|>)"
+    # The usual few-shot prompt of MBPP has these around each program.
+    r"|(?P<begin>^[ \t]*+\[BEGIN\](?![,.]) ?)|(?P<done>\[DONE\][ \t]*+$)"
+    rf"|{_TOKEN}",
+    re.M,
+)
+_TEXT_END = re.compile(rf"\s*(?:\Z|{_TOKEN})", re.M)
+
+
+def without_special_tokens(text: str, language: Language) -> str:
+    """The answer up to the token that ends it, without the tokens that open it or a part of it.
+
+    A token in a comment ends the answer only if nothing or a further token follows it.
+    """
+    text = _TURN_START.sub("", text)
+    kept: list[str] = []
+    keep_from = start = fences = 0  # where the text that is not kept yet starts; where the scan for literals resumes
+    saw_begin_mark = False
+    for found in _FENCE_OR_TOKEN.finditer(text):
+        if found.start() < start:
+            continue
+        if found["fence"]:
+            start, fences = found.end(), fences + 1
+            continue
+        if _is_quoted(text, found):
+            start = found.end()
+            continue
+        in_fence = fences % 2 == 1
+        literal = None if fences and not in_fence else literal_at(text, start, found.start(), language)
+        if literal is not None and not (text[literal[0]] in "#/" and _TEXT_END.match(text, found.end())):
+            start = literal[1]
+            continue
+        start = found.end()
+        if found["done"] and not saw_begin_mark and _line_around(text, found)[0].strip():
+            continue  # this is code, such as: states = [DONE]
+        kept.append(text[keep_from : found.start()])
+        if not (found["part"] or found["begin"] or (found["done"] and in_fence)):
+            return "".join(kept)
+        saw_begin_mark = saw_begin_mark or bool(found["begin"])
+        if found["part"] and not in_fence:
+            box = _BOX.match(text, found.start())
+            if box and _is_unfenced_code(box["text"], language):  # fence it, or a fenced draft would win
+                kept.append(f"\n```\n{box['text']}\n```")
+                start = box.end()
+            kept.append("\n")
+            fences += bool(_fence_at(text, start))
+        keep_from = start
+    return "".join(kept) + text[keep_from:]
+
+
+def _is_unfenced_code(text: str, language: Language) -> bool:
+    return "\n" in text.strip() and "```" not in text and looks_like_code(text, language)

@@ -1,0 +1,56 @@
+"""Writes and reads a problem as a run sends it to a judge server's ``/verdicts``. No file of this machine is read.
+
+Released servers and clients know this form, so it does not follow `Problem`: an instance of SWE-bench travels as a key
+of an otherwise empty project.
+"""
+
+from __future__ import annotations
+
+import base64
+from dataclasses import asdict, replace
+
+from pydantic import Base64Bytes, BaseModel, field_validator
+
+from halo_forge.errors import UserError
+from halo_forge.project import Project, Tree, is_inside
+from halo_forge.types import JSONObject, Problem
+
+
+def to_wire(problem: Problem) -> JSONObject:
+    """The problem as JSON for a request. A project's files are sent separately in Base64, because JSON has no bytes."""
+    project = problem.project or Project(Tree(), editable=(), test="")
+    fields = asdict(replace(problem, project=replace(project, tree=Tree())))
+    instance = fields.pop("instance")
+    if problem.work is None:
+        return {"problem": fields | {"project": None}}
+    fields["project"] |= {"tree": {}, "instance": instance}
+    files = {path: base64.b64encode(content).decode() for path, content in project.tree.files.items()}
+    return {"problem": fields, "tree": files, "executable": sorted(project.tree.executable)}
+
+
+class WireProblem(BaseModel):
+    """The keys of a request that `to_wire` has written."""
+
+    problem: Problem
+    tree: dict[str, Base64Bytes] = {}
+    executable: frozenset[str] = frozenset()
+
+    @field_validator("problem", mode="before")
+    @classmethod
+    def _with_instance_on_its_own(cls, fields: object) -> object:
+        if isinstance(fields, dict) and isinstance(project := fields.get("project"), dict) and project.get("instance"):
+            return fields | {"project": None, "instance": project["instance"]}
+        return fields
+
+    def whole_problem(self) -> Problem:
+        """The problem, with its project's files.
+
+        Raises:
+            UserError: a path leads out of the project.
+        """
+        if self.problem.project is None:
+            return self.problem
+        project = replace(self.problem.project, tree=Tree(self.tree, self.executable))
+        if not all(map(is_inside, (*project.paths(), *project.reference))):
+            raise UserError("the project has a file whose path is not inside it")
+        return replace(self.problem, project=project)

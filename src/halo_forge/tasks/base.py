@@ -1,0 +1,95 @@
+"""The interface of a task. It has no implementation; `halo_forge.tasks.registry` lists those."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Protocol, runtime_checkable
+
+from halo_forge.events import Listener
+from halo_forge.plan import Download
+from halo_forge.sandbox.workspace import Workspace
+from halo_forge.types import Answer, Language, Problem, Sample, Verdict
+from halo_forge.verifiers.base import JudgeContext, Verifier
+
+
+class Task(Protocol):
+    """Lets an agent work on problems of one kind, and judges their answers. Safe to use from several threads at once.
+
+    Each method raises `JudgeError` if the machine or the problem is at fault, and never for what an agent did.
+    """
+
+    def check(self, problem: Problem) -> None:
+        """Make sure that the problem's reference passes on this machine, before a model is paid to work on it."""
+
+    def open(self, problem: Problem, path: str) -> Workspace:
+        """A new workspace without the hidden tests, at `path` unless the problem has its own. The caller closes it."""
+
+    def answer(self, problem: Problem, workspace: Workspace) -> Answer:
+        """The changes in the workspace that count for the verdict."""
+
+    def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        """Judge an `answer`, or a model's text."""
+
+
+@dataclass(frozen=True, slots=True)
+class TaskContext:
+    """What a task works with.
+
+    Attributes:
+        programs: judges ordinary programs.
+        versions: the versions of each language's tools. A language is added when its tools have been tested.
+    """
+
+    judge: JudgeContext
+    programs: Verifier
+    versions: Mapping[Language, Mapping[str, str]]
+
+
+@dataclass(frozen=True, slots=True)
+class Kind:
+    """A kind of task, with the parts that need no sandbox.
+
+    Attributes:
+        accepts: whether a problem is of this kind.
+        describe: what an agent is told about a problem.
+        open: makes the task, once for each judge. It must be quick, because every judge opens every kind.
+    """
+
+    accepts: Callable[[Problem], bool]
+    describe: Callable[[Problem], str]
+    open: Callable[[TaskContext], Task]
+
+
+@dataclass(frozen=True, slots=True)
+class SetUp:
+    """The result of `NeedsSetUp.set_up`.
+
+    Attributes:
+        faults: why a problem cannot be judged, by its id.
+        versions: of what was built, by name, for the run's ``tools`` setting.
+    """
+
+    faults: Mapping[str, str] = field(default_factory=dict)
+    versions: Mapping[str, str] = field(default_factory=dict)
+
+
+@runtime_checkable
+class NeedsSetUp(Protocol):
+    """A task that downloads or builds something before a run. Its methods get only problems of its own kind."""
+
+    def set_up(
+        self, problems: Sequence[Problem], listener: Listener, *, workers: int, builds: bool, dry_run: bool
+    ) -> SetUp:
+        """Get ready to judge these problems. Raises `UserError` if the run cannot start.
+
+        Args:
+            builds: whether this machine judges. The machines of a cluster download and build for themselves.
+            dry_run: only check what is there already.
+        """
+
+    def downloads(self, problems: Sequence[Problem], workers: int) -> list[Download]:
+        """What `set_up` would download and build."""
+
+    def ignore_stored_checks(self) -> None:
+        """From now on, repeat `Task.check` at each problem's first use, whatever the cache says."""

@@ -1,0 +1,74 @@
+"""Opens a sandbox and a verifier; `open_judge` is the only place that does. It knows no problem sets or runs."""
+
+from __future__ import annotations
+
+import threading
+from typing import Self
+
+from halo_forge.sandbox.base import named_tier
+from halo_forge.sandbox.registry import FairSandbox, open_sandbox
+from halo_forge.tasks.registry import Tasks, open_tasks
+from halo_forge.types import Language
+from halo_forge.verifiers.base import JudgeContext, Verifier
+from halo_forge.verifiers.config import JudgeConfig
+from halo_forge.verifiers.python.interpreter import find_interpreter
+
+
+class OpenJudge:
+    """A verifier and the tasks, with the sandbox that they use. As a context manager, it closes the sandbox on exit."""
+
+    def __init__(self, sandbox: FairSandbox, context: JudgeContext, tasks: Tasks, verifier: Verifier) -> None:
+        self.sandbox = sandbox
+        self.context = context
+        self.tasks = tasks
+        self.verifier = verifier
+        self._prepared: set[Language] = set()
+        self._preparing = threading.Lock()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    @property
+    def packages(self) -> dict[str, str]:
+        """The versions of the packages that Python programs may use."""
+        python = self.context.python
+        return {} if python is None else dict(python.packages or {})
+
+    def prepare_once(self, language: Language) -> None:
+        """Test the tools of a language at its first use. Safe to call from several threads.
+
+        Raises:
+            ToolchainError: a tool is missing or does not work.
+        """
+        if language in self._prepared:
+            return
+        with self._preparing:
+            if language not in self._prepared:
+                self.verifier.prepare(frozenset({language}))
+                self._prepared.add(language)
+
+    def close(self) -> None:
+        """Close the sandbox. May be called twice."""
+        self.sandbox.close()
+
+
+def open_judge(config: JudgeConfig, cancel: threading.Event | None = None) -> OpenJudge:
+    """Open the sandbox and the verifier of `config`. From then on, this process adopts orphaned processes.
+
+    Args:
+        cancel: once it is set, running programs are killed and `Cancelled` is raised.
+
+    Raises:
+        UserError: the Python environment, the sandbox or the verifier does not exist or does not work.
+    """
+    python = None if config.python is None else find_interpreter(config.python)
+    sandbox = open_sandbox(unsafe=config.unsafe, tier=named_tier(config.sandbox), cancel=cancel)
+    try:
+        context = JudgeContext(sandbox, config.limits, config.compile_flags, python, cancel)
+        return OpenJudge(sandbox, context, *open_tasks(config.verifier, context))
+    except BaseException:
+        sandbox.close()
+        raise

@@ -1,0 +1,228 @@
+"""Turns the changes in a workspace into a patch, in the same way for every task. It applies no patch.
+
+Whatever is left out of the patch is named, with the reason. git runs in a new sandbox and never in the workspace, whose
+index and configuration the agent can change. So nothing that an agent does to its files is a failure of the judge.
+"""
+
+from __future__ import annotations
+
+import io
+import os
+import re
+import tarfile
+import time
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from posixpath import basename, dirname
+
+from halo_forge._util.scripts import shell_script
+from halo_forge.errors import JudgeError, last_line
+from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
+from halo_forge.sandbox.environment import MEBIBYTE
+from halo_forge.sandbox.workspace import File, Workspace
+from halo_forge.types import Answer, Execution, SampleForm
+from halo_forge.verifiers.base import JudgeContext
+
+MAX_PATCH_BYTES = 64 * MEBIBYTE
+GIT_LIMITS = ResourceLimits(
+    cpu_s=120, memory_mb=4096, output_bytes=4 * MEBIBYTE, file_mb=2048, tmp_mb=4096, processes=64, address_space=False
+)
+_MAX_FILES = 5000
+_MAX_FILE_BYTES = 16 * MEBIBYTE
+_MAX_TOTAL_BYTES = 48 * MEBIBYTE  # a patch needs five characters for four bytes of a binary file
+_MAX_PATH_BYTES = 1024  # leaves room for the directory in which the patch is applied
+_NAMED = 5  # paths in one line of a verdict
+_CACHES = frozenset({"__pycache__", ".pytest_cache", ".mypy_cache", ".hypothesis", ".tox"})
+# git applies no patch with a name that Windows would take for .git, also on Linux.
+_GIT_DIRECTORY = re.compile(r"(?:^|[/\\])(?:\.git|git~1)[ .]*(?:$|[/\\:])", re.IGNORECASE)
+_IGNORE_FILE = ".gitignore"
+_STARTED = b"started"  # printed before the script first reads a file of the agent
+
+Changes = Mapping[str, File | None]
+"""The new files by path; ``None`` for a deleted one."""
+
+
+@dataclass(frozen=True, slots=True)
+class PatchRules:
+    """What a task says about the patches of one problem.
+
+    Attributes:
+        start: returns a tar archive of the tree in which the agent started: a ``.git`` directory whose HEAD is that
+            tree, or plain files. It may leave out the files that its argument does not want.
+        is_editable: whether a change to this path counts.
+        is_asked_for: whether a new file counts even if git ignores it.
+        has_links: whether the tree may have symbolic links. Otherwise a link counts as no file.
+    """
+
+    start: Callable[[Callable[[str], bool]], bytes]
+    is_editable: Callable[[str], bool] = lambda path: True
+    is_asked_for: Callable[[str], bool] = lambda path: False
+    has_links: bool = True
+
+
+def collect_patch(context: JudgeContext, workspace: Workspace, rules: PatchRules) -> Answer:
+    """The changes in a workspace that count, as ``git diff --binary`` writes them.
+
+    Raises:
+        JudgeError: git could not read the tree in which the agent started.
+    """
+    collector = _Collector(context, workspace, rules)
+    patch = collector.patch()
+    left_out = tuple(left_out_line(reason, sorted(paths)) for reason, paths in collector.left_out.items())
+    return Answer(patch, SampleForm.PATCH, left_out)
+
+
+def left_out_line(reason: str, paths: Sequence[str]) -> str:
+    """The line of a verdict that names changed files which do not count."""
+    named = ", ".join(_shown(path) for path in paths[:_NAMED])
+    more = f" and {len(paths) - _NAMED:,} more" if len(paths) > _NAMED else ""
+    return f"left out, because {reason}: {named}{more}"
+
+
+def _shown(path: str) -> str:
+    short = path if len(path) <= 100 else f"{path[:50]}…{path[-49:]}"
+    return short if short.isprintable() else ascii(short)
+
+
+class _Collector:
+    """Makes one patch, and remembers what it leaves out.
+
+    Attributes:
+        left_out: paths by the reason for which they are not in the patch.
+    """
+
+    def __init__(self, context: JudgeContext, workspace: Workspace, rules: PatchRules) -> None:
+        self._context = context
+        self._workspace = workspace
+        self._rules = rules
+        self._sizes = workspace.changed_sizes()
+        self.left_out: defaultdict[str, list[str]] = defaultdict(list)
+
+    def patch(self) -> str:
+        paths = self._keep(self._sizes, self._rules.is_editable, "the task does not let them be changed")
+        paths = self._keep(paths, _is_valid_in_git, "git can't store such a path")
+        if not paths:
+            return ""
+        tracked, ignored = self._tracked_and_ignored(paths)
+        old = [path for path in paths if path in tracked]
+        new = [path for path in paths if path not in tracked and self._sizes[path] is not None]
+        new = self._keep(new, lambda path: _CACHES.isdisjoint(path.lower().split("/")), "they are caches")
+        new = self._keep(new, lambda path: path not in ignored or self._rules.is_asked_for(path), "git ignores them")
+        changes = self._read(self._within_limits(self._most_important_first(old, new, ignored)))
+        patch = self._diff(changes)
+        if patch is None:  # a fix is most often in the files that were there
+            self._keep(changes, tracked.__contains__, "git could not make a patch with them")
+            changes = {path: file for path, file in changes.items() if path in tracked}
+            patch = self._diff(changes)
+        if patch is None:
+            self.left_out["git could not make a patch with them"] += changes
+        return patch or ""
+
+    def _keep(self, paths: Iterable[str], is_kept: Callable[[str], bool], reason: str) -> list[str]:
+        """Those of `paths` that are kept. The others are left out for this `reason`."""
+        kept: list[str] = []
+        for path in paths:
+            (kept if is_kept(path) else self.left_out[reason]).append(path)
+        return kept
+
+    def _tracked_and_ignored(self, paths: Sequence[str]) -> tuple[set[str], set[str]]:
+        """Which of `paths` were in the tree at the start, and which the agent's own ``git add`` would ignore."""
+        rule_files = [path for path in self._sizes if basename(path) == _IGNORE_FILE and _is_valid_in_git(path)]
+        small = set(filter(_Budget(self._sizes).admits, rule_files))
+        changed_rules = self._workspace.changes(lambda path, size: path in small) if small else {}
+        files = change_files({path: file for path, file in changed_rules.items() if file is None or file.link is None})
+        files["written"] = _path_list(f"./{path}" for path in paths)  # git would read a leading colon as a pattern
+        wanted = set(paths)
+        done = self._git("list", lambda path: path in wanted or basename(path) == _IGNORE_FILE, files)
+        listed = os.fsdecode(done.result).split("\0")
+        end = listed.index("")
+        return set(listed[:end]), {path.removeprefix("./") for path in listed[end:]}
+
+    def _most_important_first(self, old: list[str], new: list[str], ignored: Collection[str]) -> list[str]:
+        """The paths in an order in which the output of a build or an installation can't displace a fix."""
+        neighbours = Counter(map(dirname, new))
+        old = sorted(old, key=lambda path: (self._sizes[path] is None, self._sizes[path] or 0))
+        new = sorted(new, key=lambda path: (path in ignored, neighbours[dirname(path)], path.count("/")))
+        return [*old, *new]
+
+    def _within_limits(self, paths: list[str]) -> list[str]:
+        too_large = f"they are larger than {_MAX_FILE_BYTES // MEBIBYTE} MB"
+        paths = self._keep(paths, lambda path: (self._sizes[path] or 0) <= _MAX_FILE_BYTES, too_large)
+        too_many = f"a patch has at most {_MAX_FILES:,} files and {_MAX_TOTAL_BYTES // MEBIBYTE} MB"
+        return self._keep(paths, _Budget(self._sizes).admits, too_many)
+
+    def _read(self, paths: list[str]) -> Changes:
+        wanted = set(paths)
+        changes = self._workspace.changes(lambda path, size: path in wanted)
+        links = {path for path, file in changes.items() if file is not None and file.link is not None}
+        if self._rules.has_links:  # git refuses this one link, because it could redirect a submodule
+            links = {path for path in links if ".gitmodules" in path.lower().split("/")}
+        self._keep(changes, lambda path: path not in links, "they are links")
+        return {**changes, **dict.fromkeys(links)}
+
+    def _diff(self, changes: Changes) -> str | None:
+        """The patch that makes these changes; ``None`` if they make git fail, or the patch too long."""
+        if not changes:
+            return ""
+        done = self._git("diff", changes.__contains__, change_files(changes))
+        if done.exit_code != 0 or done.killed_by is not None or len(done.result) > MAX_PATCH_BYTES:
+            return None
+        return done.result.decode(errors="surrogateescape")
+
+    def _git(self, job: str, is_needed: Callable[[str], bool], files: Mapping[str, bytes]) -> Execution:
+        command = Command(
+            ("/bin/sh", "-c", shell_script(__package__, "patches.sh"), "patches", RESULT_PATH, job),
+            GIT_LIMITS,
+            files={**files, "start.tar": self._rules.start(is_needed)},
+            wants_result=True,
+            env={"GIT_CONFIG_NOSYSTEM": "1"},
+        )
+        done = self._context.run(command)
+        if not done.stdout.startswith(_STARTED):
+            raise JudgeError(f"git could not read the task's files: {last_line(done.stderr) or done.killed_by}")
+        return done
+
+
+class _Budget:
+    """Counts files until the limits of one patch are reached."""
+
+    def __init__(self, sizes: Mapping[str, int | None]) -> None:
+        self._sizes = sizes
+        self._files = 0
+        self._bytes = 0
+
+    def admits(self, path: str) -> bool:
+        """Whether this file still fits. If so, it is counted."""
+        size = self._sizes[path] or 0
+        if self._files >= _MAX_FILES or self._bytes + size > _MAX_TOTAL_BYTES:
+            return False
+        self._files += 1
+        self._bytes += size
+        return True
+
+
+def _is_valid_in_git(path: str) -> bool:
+    return _GIT_DIRECTORY.search(path) is None and len(os.fsencode(path)) <= _MAX_PATH_BYTES
+
+
+def change_files(changes: Changes) -> dict[str, bytes]:
+    """Changes as files for a script: the archive ``changes.tar``, and the lists ``written`` and ``deleted``."""
+    written = {path: file for path, file in changes.items() if file is not None}
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=archive, mode="w", format=tarfile.GNU_FORMAT) as members:
+        for path, file in written.items():
+            member = tarfile.TarInfo(path)
+            member.size = len(file.content)
+            member.mode = 0o755 if file.executable else 0o644
+            member.mtime = int(time.time()) + 2  # bytecode takes a file of the same size and second as unchanged
+            if file.link is not None:
+                member.type = tarfile.SYMTYPE
+                member.linkname = file.link
+            members.addfile(member, io.BytesIO(file.content))
+    deleted = (path for path in changes if path not in written)
+    return {"changes.tar": archive.getvalue(), "written": _path_list(written), "deleted": _path_list(deleted)}
+
+
+def _path_list(paths: Iterable[str]) -> bytes:
+    return b"".join(os.fsencode(path) + b"\0" for path in paths)

@@ -1,0 +1,126 @@
+"""Applies a patch to a project's files with git, which runs in the sandbox.
+
+A patch applies exactly or not at all; `halo_forge.answers.edits` reads the looser diffs in a model's prose. Only its
+changes to editable files count. Changes to hidden files are skipped unread, because an agent may create a file of the
+same name.
+"""
+
+from __future__ import annotations
+
+import io
+import re
+import tarfile
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+from pathlib import PurePosixPath
+
+from halo_forge._util.scripts import shell_script
+from halo_forge.answers.extract import Refusal
+from halo_forge.errors import JudgeError, last_line, quote
+from halo_forge.project import Project, Tree
+from halo_forge.sandbox.base import RESULT_PATH, Command
+from halo_forge.tasks.patches import GIT_LIMITS
+from halo_forge.tasks.project.command import encoded, tree_archive
+from halo_forge.types import Execution, Outcome
+from halo_forge.verifiers.base import JudgeContext
+
+NO_CHANGE = "no editable file was changed"
+_STARTED = b"started"  # printed before the script reads the patch
+_UNQUOTED_PATH = re.compile(r"[ !#-\[\]-~]+")  # git writes any other path with escapes
+_WILDCARD = re.compile(r"[*?[\\]")
+
+
+@dataclass(frozen=True, slots=True)
+class Patched:
+    """What a patch does to the editable files.
+
+    Attributes:
+        files: the new text of each changed file, and an empty one for a deleted file.
+        executable: those of `files` that are executable.
+    """
+
+    files: Mapping[str, str]
+    deleted: frozenset[str] = frozenset()
+    executable: frozenset[str] = frozenset()
+
+    def archived(self, project: Project, kept: Mapping[str, str]) -> tuple[Project, dict[str, str]]:
+        """The project and its changed files for `project_command`, with the changes to the paths in `kept`."""
+        gone = self.deleted & kept.keys()
+        executable = (project.tree.executable - kept.keys()) | (self.executable & kept.keys())
+        contents = {path: content for path, content in project.tree.files.items() if path not in gone}
+        texts = {path: text for path, text in project.files.items() if path not in gone}
+        changed = {path: text for path, text in kept.items() if path not in gone}
+        return replace(project, tree=Tree(contents, executable), files=texts), changed
+
+
+def files_of(project: Project, paths: Iterable[str]) -> Tree:
+    """Some of a project's files, as they are before an answer changes them."""
+    files = {
+        path: encoded(project.files[path]) if path in project.files else project.tree.files[path] for path in paths
+    }
+    return Tree(files, project.tree.executable.intersection(files))
+
+
+def apply_patch(context: JudgeContext, project: Project, patch: str) -> Patched | Refusal:
+    """The changes that a patch makes to the editable files of a project.
+
+    Raises:
+        JudgeError: git could not be started.
+    """
+    if not patch.strip():
+        return Refusal(Outcome.NO_CODE, NO_CHANGE)
+    # Only the files that the patch may name go into the sandbox, because a project may be large.
+    named = [path for path in project.paths() if path in patch or not _UNQUOTED_PATH.fullmatch(path)]
+    old = files_of(project, filter(project.is_visible, named))
+    hidden = [path for path in named if path not in old.files]
+    execution = _run_git(context, old, patch, hidden)
+    if not execution.stdout.startswith(_STARTED):
+        raise JudgeError(f"git is needed to apply a patch, and did not start: {last_line(execution.stderr)}")
+    if execution.exit_code != 0:
+        return Refusal(Outcome.BAD_EDIT, f"the patch does not apply\n{execution.stderr.decode(errors='replace')}")
+    return _changes(project, old, execution.result)
+
+
+def _run_git(context: JudgeContext, old: Tree, patch: str, skipped: Iterable[str]) -> Execution:
+    files = {f"old/{path}": content for path, content in old.files.items()}
+    executable = frozenset(f"old/{path}" for path in old.executable)
+    exclusions = ["--exclude=" + _WILDCARD.sub(r"\\\g<0>", path) for path in skipped]
+    command = Command(
+        ("/bin/sh", "-c", shell_script(__package__, "applying.sh"), "patch", RESULT_PATH, *exclusions),
+        GIT_LIMITS,
+        stdin=tree_archive(Tree({**files, "patch": encoded(patch)}, executable)),
+        wants_result=True,
+        env={"GIT_CONFIG_NOSYSTEM": "1"},
+    )
+    return context.run(command)
+
+
+def _changes(project: Project, old: Tree, result: bytes) -> Patched | Refusal:
+    """Compare the editable files in the tar file `result` with those of `old`."""
+    deleted = set(filter(project.is_editable, old.files))
+    files: dict[str, str] = {}
+    executable: set[str] = set()
+    with tarfile.open(fileobj=io.BytesIO(result), mode="r:") as tar:
+        for member in tar:
+            path = member.name.removeprefix("./")
+            if member.isdir() or not (project.is_editable(path) and project.is_visible(path)):
+                continue
+            if not member.isreg():
+                return Refusal(Outcome.BAD_EDIT, f"the patch makes {quote(path)} a link, which a project cannot have")
+            deleted.discard(path)
+            content = result[member.offset_data : member.offset_data + member.size]
+            is_executable = bool(member.mode & 0o100)
+            if content == old.files.get(path) and is_executable == (path in old.executable):
+                continue
+            files[path] = content.decode(errors="surrogateescape")
+            if is_executable:
+                executable.add(path)
+    if not files and not deleted:
+        return Refusal(Outcome.NO_CODE, NO_CHANGE)
+    if clash := _both_file_and_directory({*project.paths(), *files} - deleted):
+        return Refusal(Outcome.BAD_EDIT, f"with the patch, {quote(min(clash))} is both a file and a directory")
+    return Patched(files | dict.fromkeys(sorted(deleted), ""), frozenset(deleted), frozenset(executable))
+
+
+def _both_file_and_directory(paths: set[str]) -> set[str]:
+    return paths.intersection(str(parent) for path in paths for parent in PurePosixPath(path).parents)

@@ -1,0 +1,134 @@
+"""Builds the sandbox command that unpacks, builds and tests a changed project, and reads its result.
+
+The project goes in as one tar file on standard input. So a tree of any size takes one descriptor, builds may write
+anywhere in it, and the earlier text of a replaced file never enters the sandbox.
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+import tarfile
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from halo_forge.errors import JudgeError, last_line
+from halo_forge.project import Project, Tree
+from halo_forge.sandbox.base import RESULT_PATH, WORKDIR, Command, ResourceLimits
+from halo_forge.tasks.project.reports import TestResult, read_report, with_test_names
+from halo_forge.types import Execution
+
+MAX_REPORT_BYTES = 32 * 1024 * 1024
+_DIRECTORY = "project"
+_SCRIPT = f"""
+result=$1 build=$2 test=$3
+export REPORT="$PWD/report"
+mkdir {_DIRECTORY} && cd {_DIRECTORY} && tar -xof - || exit
+exec </dev/null
+printf '%s\\n' "$PWD" >>"$result"
+/bin/sh -c "$build" || exit
+printf built >>"$result"
+/bin/sh -c "$test"
+status=$?
+for file in "$REPORT" "$REPORT"/*; do
+    if [ -f "$file" ]; then printf '\\0'; cat "$file"; fi
+done | head -c {MAX_REPORT_BYTES} >>"$result"
+exit $status
+"""
+_TIME = 1_600_000_000  # of the tree's files; the changed ones are newer, so that make rebuilds what depends on them
+_COLOURS = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
+
+
+@dataclass(frozen=True, slots=True)
+class TestRun:
+    """The result of building and testing a project.
+
+    Attributes:
+        built: whether the command ``build`` succeeded; true if there is none.
+        report: the text of the reports; empty if there is none.
+        output: what the commands printed, with paths relative to the project.
+    """
+
+    __test__ = False  # keep pytest from collecting this class as a test
+
+    execution: Execution
+    built: bool
+    report: str
+    tests: list[TestResult]
+    output: str
+
+    @property
+    def is_report_cut(self) -> bool:
+        """Whether the reports were longer than `MAX_REPORT_BYTES`."""
+        return len(self.execution.result) >= MAX_REPORT_BYTES
+
+    @classmethod
+    def of(cls, execution: Execution) -> TestRun:
+        """Read the execution of a `project_command`.
+
+        Raises:
+            JudgeError: the project's commands were never started.
+        """
+        stages, *reports = execution.result.decode(errors="replace").split("\0")
+        if not stages:
+            why = last_line(execution.stderr) or f"it reached the limit of {execution.killed_by}"
+            raise JudgeError(f"the project could not be unpacked: {why}")
+        directory, _, built = stages.partition("\n")
+        reports = [_plain(report, directory) for report in reports]
+        tests = [test for report in reports for test in read_report(report)]
+        output = _plain((execution.stderr + b"\n" + execution.stdout).decode(errors="replace"), directory)
+        return cls(execution, bool(built), "\n".join(reports), tests, output.strip())
+
+
+def project_command(
+    project: Project,
+    changed: Mapping[str, str],
+    limits: ResourceLimits,
+    read_only: tuple[Path, ...],
+    env: Mapping[str, str],
+) -> Command:
+    """The command for a project with these files changed."""
+    return Command(
+        argv=("/bin/sh", "-c", _SCRIPT, "project", RESULT_PATH, project.build or ":", with_test_names(project.test)),
+        limits=limits,
+        stdin=archive(project, changed),
+        wants_result=True,
+        read_only=read_only,
+        env=env,
+    )
+
+
+def archive(project: Project, changed: Mapping[str, str]) -> bytes:
+    """The project with these files changed, as a tar file."""
+    texts = {path: encoded(text) for path, text in {**project.files, **changed}.items()}
+    parts = []
+    for path, content in {**project.tree.files, **texts}.items():
+        header = _header(path, len(content), path in project.tree.executable, path in texts)
+        parts += [header, content, bytes(-len(content) % tarfile.BLOCKSIZE)]
+    return b"".join([*parts, bytes(2 * tarfile.BLOCKSIZE)])
+
+
+def tree_archive(tree: Tree) -> bytes:
+    """A tree as a tar file."""
+    return archive(Project(tree, editable=(), test=""), {})
+
+
+@functools.lru_cache(maxsize=65536)
+def _header(path: str, size: int, is_executable: bool, is_changed: bool) -> bytes:
+    member = tarfile.TarInfo(path)
+    member.size, member.mode, member.mtime = size, 0o755 if is_executable else 0o644, _TIME + 3600 * is_changed
+    return member.tobuf(encoding="utf-8")
+
+
+def encoded(text: str) -> bytes:
+    """Encode a file's text. Bytes that were not valid UTF-8 in the project's file are restored unchanged."""
+    try:
+        return text.encode(errors="surrogateescape")
+    except UnicodeEncodeError:
+        return text.encode(errors="replace")
+
+
+def _plain(text: str, directory: str) -> str:
+    """Output without colours and without the working directory, which differs between sandboxes."""
+    return _COLOURS.sub("", text).replace(f"{directory}/", "").replace(f"{WORKDIR}/{_DIRECTORY}/", "")

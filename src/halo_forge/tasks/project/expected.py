@@ -1,0 +1,117 @@
+"""Which tests an answer has to pass, and what a report says about each of them."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from halo_forge.tasks.project.reports import Status, TestResult, unescaped
+
+_LONGEST_NAME = 500  # characters that are searched for the end of a module or class
+_SIGNATURE = re.compile(r"(?<=\w)[({][\w ,.$]*[)}]?$")  # JUnit's twice(int)[1]
+_VARYING = re.compile(r"(?:0x)?[0-9a-f]*\d[0-9a-f]*")  # times, addresses, random ids
+
+
+class ExpectedTest(NamedTuple):
+    """A test that an answer has to pass. Its name may stand for several tests, none of which may fail.
+
+    Attributes:
+        passes: how many of them have to pass. It is 0 for a test that the reference skips, because runners report a
+            test as skipped if only one of its subtests is.
+        is_exact: whether a report gave the name. A problem's author may shorten it.
+    """
+
+    name: str
+    passes: int = 1
+    is_exact: bool = False
+
+
+def expected_from(names: Sequence[str], reported: Sequence[TestResult]) -> list[ExpectedTest]:
+    """The tests that answers have to pass, given the report of the reference or of the unchanged project.
+
+    They are those of `names`, or all reported tests if there are no names.
+    """
+    index = _Index(reported)
+    if names:
+        return [ExpectedTest(name, max(1, _not_skipped(index.loose(name)))) for name in names]
+    return [ExpectedTest(name, _not_skipped(tests), is_exact=True) for name, tests in index.exact.items()]
+
+
+def results_of(expected: Sequence[ExpectedTest], reported: Sequence[TestResult]) -> list[TestResult]:
+    """The result of each expected test. One that may be skipped is left out unless it failed."""
+    index, known = _Index(reported), {test.name for test in expected}
+    renamed = defaultdict[str, list[str]](list)
+    for name in reversed(index.exact):
+        if name not in known:
+            renamed[_shape(name)].append(name)
+    results = []
+    for test in expected:
+        found = index.exact.get(test.name, []) if test.is_exact else index.loose(test.name)
+        if test.is_exact and not found and (alike := renamed.get(_shape(test.name))):
+            found = index.exact[alike.pop()]
+        worst = _worst(found, test.passes)
+        if test.passes or worst.status is Status.FAILED:
+            results.append(TestResult(test.name, worst.status, worst.message))
+    return results
+
+
+def has_variants(expected: Sequence[ExpectedTest], reported: Sequence[TestResult]) -> bool:
+    """Whether a name stands for parametrised tests, or for several, so that it does not say how many there are."""
+    index = _Index(reported)
+    groups = ((test.name, index.loose(test.name)) for test in expected)
+    return any(len(found) > 1 or (found and "[" in found[0].name and "[" not in name) for name, found in groups)
+
+
+def _not_skipped(tests: Iterable[TestResult]) -> int:
+    return sum(test.status is not Status.SKIPPED for test in tests)
+
+
+def _worst(tests: Sequence[TestResult], passes: int) -> TestResult:
+    if failed := [test for test in tests if test.status is Status.FAILED]:
+        return failed[0]
+    if _not_skipped(tests) >= passes:
+        return TestResult("", Status.PASSED)
+    return TestResult("", Status.SKIPPED if len(tests) >= passes else Status.MISSING)
+
+
+class _Index:
+    """The tests of a report by their names."""
+
+    def __init__(self, reported: Iterable[TestResult]) -> None:
+        self.exact = defaultdict[str, list[TestResult]](list)
+        self._whole = defaultdict[str, list[TestResult]](list)
+        self._shortened = defaultdict[str, list[TestResult]](list)
+        for test in reported:
+            name = _dotted(test.name)
+            self.exact[test.name].append(test)
+            self._whole[name].append(test)
+            stem = _stem(name)
+            starts = [0, *(dot.end() for dot in re.finditer(r"\.", stem[:_LONGEST_NAME]))]
+            for short in {form[start:] for form in (name, name.partition("[")[0], stem) for start in starts}:
+                self._shortened[short].append(test)
+
+    def loose(self, name: str) -> list[TestResult]:
+        """The reported tests that a shortened name matches.
+
+        The name may lack its module, class or parameters, and may be written as in pytest: ``a.py::test_b``.
+        """
+        dotted = _dotted(name)
+        return self._whole.get(dotted) or self._shortened.get(dotted) or self._whole.get(unescaped(dotted), [])
+
+
+def _dotted(name: str) -> str:
+    path, bracket, parameters = name.partition("[")
+    return re.sub(r"(?:\.py)?::|/", ".", path).removesuffix("()") + bracket + parameters
+
+
+def _stem(name: str) -> str:
+    """A name without its parameters."""
+    return _SIGNATURE.sub("", name.partition("[")[0][:_LONGEST_NAME])
+
+
+def _shape(name: str) -> str:
+    """A test's name without the parts that change from run to run, such as times and addresses."""
+    path, bracket, _ = name[:_LONGEST_NAME].partition("[")
+    return path + bracket if bracket else _VARYING.sub("0", path)

@@ -1,0 +1,131 @@
+"""Recognises tests inside an answer's files, such as Rust's unit tests, and files that belong to the tests.
+
+All of this is found by patterns for the usual runners. In doubt, a test is a hidden one and a file is the answer's.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import PurePosixPath
+
+from halo_forge.answers.edits.places import indent_of
+from halo_forge.project import Project
+from halo_forge.tasks.project.reports import TestResult
+
+_DEFINITION = re.compile(
+    r"^[ \t]*+(?:"
+    r"#\[(?:\w+::)?test\b[^\]\n]*+\](?:\s*+#\[[^\n]*+){0,9}\s*+(?:pub )?(?:async )?fn (?P<rust>\w+)"
+    r"|func (?P<go>(?:Test|Example|Fuzz)\w*)\(|(?:async )?def (?P<python>test\w*)\("
+    r"|@(?:Parameterized)?Test\b[^{;]{0,500}?void (?P<java>\w+)"
+    r"|(?:it|test|TEST_CASE)\(['\"`](?P<title>[^'\"`\n]+))",
+    re.M,
+)
+_RUST_MODULE = re.compile(r"\bmod (\w+)\b")
+_TEST_FILE = re.compile(r"(?:^|/)(?:test_[^/]*|[^/]*(?:_test|\.test|\.spec|Tests?)\.\w+)$|(?:^|/)(?:tests?|__tests__)/")
+# Files that a runner reads by itself, or that would be imported in its place.
+_CONFIGURATION = re.compile(
+    r"(?:^|/)(?:(?:conftest|sitecustomize|usercustomize)\.py|\.?pytest\.(?:ini|toml)|tox\.ini|\.mocharc\.\w+"
+    r"|(?:jest|vitest)\.(?:config|setup)\.\w+|junit-platform\.properties|\.cargo/config(?:\.toml)?)$"
+    r"|^_?(?:pytest|unittest|pluggy)(?:\.py$|/)"
+)
+_MANIFESTS = frozenset({"pyproject.toml", "setup.cfg", "package.json", "Cargo.toml"})
+_TEST_SETTING = re.compile(r'pytest|addopts|"jest"\s*:\s*\{|"test"\s*:|setupFiles|\[\[test\]\]|harness|autotests')
+_WRITES_REPORT = re.compile(r"not ok|not [\"']|<testcase|\bREPORT\b")
+
+
+def without_reference_tests(project: Project, reported: Sequence[TestResult]) -> list[TestResult]:
+    """The tests of the reference's run, except those that the reference itself adds, which no model can know."""
+    texts = [str(project.text(path)) for path in project.paths() if path.endswith(_extensions(project.reference))]
+    own = _names(project.reference.values())
+    given = _names(texts) if own else set()
+    modules = _modules(project.reference.values()) - _modules(texts)
+
+    def is_own(name: str) -> bool:
+        if _is_doctest(name, project.reference):
+            return True
+        if "::" in name and name.split("::")[-2] in modules:  # then a hidden test of the same name is another one
+            return name.split("::")[-1] in own
+        candidates = _possible_definitions(name)
+        return not candidates.isdisjoint(own) and candidates.isdisjoint(given)
+
+    return [test for test in reported if not is_own(test.name)]
+
+
+def changed_test(project: Project, files: Mapping[str, str], expected: Iterable[str]) -> str | None:
+    """The name of an expected test in an editable file that the answer has rewritten; ``None`` if there is none."""
+    names = {candidate for name in expected for candidate in _possible_definitions(name)}
+    for path, text in files.items():
+        if not (given := _bodies(project.text(path) or "")) or _TEST_FILE.search(path):
+            continue
+        of_reference, of_answer = _bodies(project.reference.get(path, "")), _bodies(text)
+        for name in sorted(names & given.keys() & of_answer.keys()):
+            if of_answer[name] != given[name] and of_reference.get(name, given[name]) == given[name]:
+                return name
+    return None
+
+
+def belongs_to_tests(project: Project, path: str, text: str) -> bool:
+    """Whether writing this text would change the tests or their configuration, although the problem does not ask to.
+
+    It asks to if its reference changes the file or, without a reference, if ``editable`` has the very path.
+    """
+    before = project.text(path)
+    if project.reference.get(path, before) != before or (path in project.editable and not project.reference):
+        return False
+    if steers_runner(path, before or "", text):
+        return True
+    if _TEST_FILE.search(path) and _DEFINITION.search(text if before is None else before):
+        return True
+    is_run = path in re.findall(r"[\w./-]+", f"{project.build} {project.test}".replace(" ./", " "))
+    return is_run and path not in project.editable and _WRITES_REPORT.search(before or "") is not None
+
+
+def looks_like_tests(path: str, text: str) -> bool:
+    """Whether a file has the name of a test file, or defines a test."""
+    return _TEST_FILE.search(path) is not None or _DEFINITION.search(text) is not None
+
+
+def steers_runner(path: str, before: str, after: str) -> bool:
+    """Whether a test runner reads this file by itself or, for a manifest, whether its test settings have changed."""
+    if PurePosixPath(path).name in _MANIFESTS:
+        return any(map(_TEST_SETTING.search, set(after.splitlines()) ^ set(before.splitlines())))
+    return _CONFIGURATION.search(path) is not None
+
+
+def _extensions(paths: Iterable[str]) -> tuple[str, ...]:
+    return tuple({PurePosixPath(path).suffix for path in paths})
+
+
+def _names(texts: Iterable[str]) -> set[str]:
+    return {found[str(found.lastgroup)] for text in texts for found in _DEFINITION.finditer(text)}
+
+
+def _modules(texts: Iterable[str]) -> set[str]:
+    return {name for text in texts for name in _RUST_MODULE.findall(text)}
+
+
+def _possible_definitions(name: str) -> set[str]:
+    """The names under which a reported test may be defined: its title, its function, or the Go test that runs it."""
+    words = re.split(r"::|[./]", re.split(r"[\[(]", name)[0])
+    return {name, words[-1], *(word for word in words if word.startswith("Test"))}
+
+
+def _is_doctest(name: str, files: Mapping[str, str]) -> bool:
+    modules = (path.removesuffix(".py").replace("/", ".") for path, text in files.items() if ">>>" in text)
+    return name.startswith((*(f"{path} - " for path in files), *(f"{module}." for module in modules)))
+
+
+def _bodies(text: str) -> dict[str, str]:
+    """The source of each test, without white space and commas, which a formatter changes."""
+    bodies = {}
+    definitions = list(_DEFINITION.finditer(text))
+    for found, end in zip(definitions, [*(one.start() for one in definitions[1:]), len(text)], strict=False):
+        depth = len(indent_of(found[0]))
+        kept, *lines = text[found.end() : end].split("\n")
+        for line in lines:
+            if line.strip() and len(indent_of(line)) <= depth:
+                break
+            kept += "" if line.lstrip().startswith(("//", "#")) else line
+        bodies[found[str(found.lastgroup)]] = re.sub(r"[\s,]+", "", kept)
+    return bodies

@@ -1,0 +1,69 @@
+"""What a project builds once for all its answers, such as the main function of its test framework.
+
+The command ``setup`` runs in the sandbox, with the project's packages and only those files that it names. What it
+leaves in ``$PREBUILT`` is kept like a package (`halo_forge.dependencies`), and later commands can only read it.
+"""
+
+from __future__ import annotations
+
+import tarfile
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from halo_forge._util.download import unpack
+from halo_forge.dependencies.store import Dependency, DependencyError, short_digest
+from halo_forge.errors import last_line
+from halo_forge.project import Project, Tree
+from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
+from halo_forge.tasks.project.command import archive
+from halo_forge.types import Execution, Language
+from halo_forge.verifiers.base import failure
+
+_SCRIPT = """
+export PREBUILT="$PWD/prebuilt"
+mkdir prebuilt project && cd project && tar -xof - && /bin/sh -c "$2" </dev/null || exit
+cd .. && tar --dereference --hard-dereference -cf - prebuilt >>"$1"
+"""
+_LIMITS = ResourceLimits(
+    cpu_s=600, memory_mb=4096, output_bytes=1024**2, file_mb=1024, tmp_mb=2048, processes=512, address_space=False
+)
+_PREBUILT = "prebuilt"
+
+
+def setup_of(
+    project: Project,
+    language: Language,
+    packages: Sequence[Dependency],
+    versions: Mapping[str, str],
+    run: Callable[[Command], Execution],
+) -> Dependency:
+    """The result of a project's ``setup``. Projects share it if they have the same command, files and packages.
+
+    Args:
+        versions: those of the language's tools.
+        run: runs a command with these tools and `packages`.
+    """
+    declared = project.dependencies
+    assert declared.setup is not None
+    files = {path: str(project.text(path)).encode(errors="surrogateescape") for path in declared.setup_files}
+    tree = Tree(files, project.tree.executable & files.keys())
+    installed = tuple((package.name, (state := package.state()) and state.version) for package in packages)
+    key = ("setup", declared.setup, tree.digest, tuple(sorted(versions.items())), installed)
+    build = partial(_build, declared.setup, tree, run)
+    return Dependency(f"{language} setup {short_digest(key)}", key, build, "PREBUILT", _PREBUILT)
+
+
+def _build(setup: str, tree: Tree, run: Callable[[Command], Execution], directory: Path) -> tuple[str, None]:
+    command = Command(("/bin/sh", "-c", _SCRIPT, "setup", RESULT_PATH, setup), _LIMITS, wants_result=True)
+    execution = run(replace(command, stdin=archive(Project(tree, (), ""), {})))
+    if (ended := failure(execution, _LIMITS)) is not None:
+        said = last_line(execution.stderr or execution.stdout)
+        raise DependencyError(f"the command 'setup' failed: {ended[1].splitlines()[0]} {said}".strip())
+    (directory / _PREBUILT).mkdir()
+    try:
+        unpack(execution.result, directory / _PREBUILT)
+    except (tarfile.TarError, NotADirectoryError, IsADirectoryError, FileExistsError) as error:
+        raise DependencyError(f"what the command 'setup' built can't be read: {error}") from error
+    return "built", None

@@ -1,0 +1,87 @@
+"""A project as a task. Its hidden tests and its reference never enter the workspace."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from dataclasses import replace
+
+from halo_forge.project import Project, Tree, matches
+from halo_forge.sandbox.workspace import Workspace
+from halo_forge.tasks.base import Kind, TaskContext
+from halo_forge.tasks.patches import PatchRules, collect_patch
+from halo_forge.tasks.project.applying import files_of
+from halo_forge.tasks.project.command import tree_archive
+from halo_forge.tasks.project.verifier import ProjectVerifier, project_of
+from halo_forge.tasks.repository.originals import Originals
+from halo_forge.tasks.workspaces import Surroundings, open_tree, with_tools
+from halo_forge.types import Answer, Problem, Sample, Verdict
+
+
+def describe(problem: Problem) -> str:
+    project = project_of(problem)
+    kept = f"Only your changes to {', '.join(project.editable)} are kept."
+    return f"{(project.task or problem.prompt).strip()}\n\n{kept}"
+
+
+def visible_files(project: Project) -> Tree:
+    """The files of a project that an agent sees."""
+    return files_of(project, filter(project.is_visible, project.paths()))
+
+
+def patch_rules(project: Project) -> PatchRules:
+    """Which of an agent's changes to a project count."""
+
+    def start(is_wanted: Callable[[str], bool]) -> bytes:
+        paths = (path for path in project.paths() if is_wanted(path) and project.is_visible(path))
+        return tree_archive(files_of(project, paths))
+
+    def is_asked_for(path: str) -> bool:
+        by_name = (pattern for pattern in project.editable if not pattern.endswith("*"))
+        return path in project.reference or any(matches(path, pattern) for pattern in by_name)
+
+    def is_editable(path: str) -> bool:
+        return project.is_editable(path) and project.is_visible(path)
+
+    return PatchRules(start, is_editable, is_asked_for, has_links=False)
+
+
+class ProjectTask:
+    """Implements `halo_forge.tasks.base.Task`."""
+
+    def __init__(self, context: TaskContext) -> None:
+        self.verifier = ProjectVerifier(context.judge, context.versions)
+        self._context = context.judge
+        self._originals: dict[str, Originals] = {}
+        self._lock = threading.Lock()
+
+    def check(self, problem: Problem) -> None:
+        self.verifier.check_reference(problem)
+
+    def open(self, problem: Problem, path: str) -> Workspace:
+        return open_tree(self._context, problem, visible_files(project_of(problem)), path, self._surroundings(problem))
+
+    def answer(self, problem: Problem, workspace: Workspace) -> Answer:
+        return collect_patch(self._context, workspace, patch_rules(project_of(problem)))
+
+    def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        return self.verifier.verify(problem, sample)
+
+    def _surroundings(self, problem: Problem) -> Surroundings:
+        project, python = project_of(problem), self._context.interpreter
+        dependencies = self.verifier.dependencies(problem)
+        if project.dependencies.setup and not all(map(project.is_visible, project.dependencies.setup_files)):
+            dependencies = dependencies[:-1]  # the setup may have built the hidden tests
+        surroundings = with_tools(python, dependencies)
+        if python.packages is None:
+            return surroundings
+        # The user's environment may have a copy of the project, with the fix.
+        with self._lock:
+            if project.tree.digest not in self._originals:
+                self._originals[project.tree.digest] = Originals(python, project.tree, (".", "src"), ())
+        mounts = self._originals[project.tree.digest].mounts()
+        others = surroundings.read_only[len(python.read_only) :]
+        return replace(surroundings, read_only=(*mounts.read_only, *others), hidden=mounts.hidden)
+
+
+KIND = Kind(lambda problem: problem.project is not None, describe, ProjectTask)

@@ -1,0 +1,359 @@
+"""Judges an answer to a project: it passes if a report says that every expected test passed.
+
+A failure is the model's only if the project works on this machine. Its reference shows that. Without one, a failure
+that looks like the machine's is compared with a run of the untouched project.
+
+Limits: tests and answer share a process, and `forgery` recognises only plain attempts to forge a report.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import threading
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path, PurePosixPath
+
+from halo_forge import __version__
+from halo_forge._util.cache import cache_path, cached_directory
+from halo_forge.answers.edits import edited_files, recaps
+from halo_forge.answers.extract import Refusal
+from halo_forge.dependencies import packages_of, store
+from halo_forge.dependencies.store import Dependency, DependencyError
+from halo_forge.errors import JudgeError, quote
+from halo_forge.project import Project
+from halo_forge.sandbox.base import Command, ResourceLimits
+from halo_forge.sandbox.environment import MEBIBYTE, speedups_enabled
+from halo_forge.tasks.project import forgery, messages, own_tests
+from halo_forge.tasks.project.applying import Patched, apply_patch
+from halo_forge.tasks.project.command import TestRun, project_command
+from halo_forge.tasks.project.expected import ExpectedTest, expected_from, has_variants, results_of
+from halo_forge.tasks.project.reports import Status, lacks_test_names
+from halo_forge.tasks.project.setup import setup_of
+from halo_forge.tasks.workspaces import tool_variables
+from halo_forge.types import Execution, Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
+from halo_forge.verifiers.caches import cache_error
+from halo_forge.verifiers.registry import all_tools
+from halo_forge.verifiers.safe_errors import own_exception
+
+_BUILD_AND_TEST_S = 55.0  # beyond the run's limit for a program, which makes a minute by default
+_NO_REPORT = "its command 'test' writes no report of a test to $REPORT"
+_TMP_MB = 1024  # beyond the tree
+_CACHE, _STORED = "references", "baseline.json"
+_MAX_NAMED = 5  # definitions in a note
+
+
+@dataclass(frozen=True, slots=True)
+class _Baseline:
+    """The result of testing a project without an answer: with its reference solution, or else unchanged.
+
+    Attributes:
+        has_summary: see `forgery.has_summary`.
+        faults: see `_signs_of_a_fault`.
+    """
+
+    expected: Sequence[ExpectedTest]
+    has_summary: bool
+    faults: frozenset[str] = frozenset()
+
+
+class ProjectVerifier:
+    """Judges projects, in any language. Safe to use from several threads at once."""
+
+    def __init__(self, context: JudgeContext, versions: Mapping[Language, Mapping[str, str]]) -> None:
+        """For `versions`, see `halo_forge.tasks.base.TaskContext`."""
+        self._context = context
+        self._versions = versions
+        self._python = context.interpreter
+        self._locks = defaultdict[str, threading.Lock](threading.Lock)
+        self._of_reference: dict[str, _Baseline | str] = {}  # or why it fails
+        self._of_untouched: dict[str, _Baseline] = {}
+        self._repeated: set[str] = set()  # the keys of the references that were run a second time
+
+    def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        """Apply the answer's edits to the project, run its tests, and return the verdict."""
+        project, builder = project_of(problem), VerdictBuilder(sample)
+        key = self._key(problem)
+        reference = self._reference(problem, key) if project.reference else None
+        expected = [*map(ExpectedTest, project.expected_tests)] if reference is None else reference.expected
+        is_patch = sample.form is SampleForm.PATCH
+        changes = apply_patch(self._context, project, sample.text) if is_patch else edited_files(problem, sample)
+        if isinstance(changes, Refusal):
+            return builder.build(changes.outcome, compiled=False, detail=changes.detail, errors=changes.detail)
+        files = changes.files if isinstance(changes, Patched) else changes
+        ignored = [path for path, text in files.items() if own_tests.belongs_to_tests(project, path, text)]
+        files = {path: text for path, text in files.items() if path not in ignored}
+        if forged := forgery.forges(project, problem.prompt, files, expected):
+            return builder.build(Outcome.BAD_EDIT, compiled=False, detail=forged, errors=forged)
+        run = self._run(problem, files, changes if isinstance(changes, Patched) else None)
+        if reference is None and has_variants(expected, run.tests):
+            expected = self._untouched(problem).expected
+        verdict = _verdict(run, project, expected, self._limits(problem), builder)
+        if not verdict.passed:
+            self._check_project(problem, key, run, expected)
+            notes = _notes_on_edits(project, {} if is_patch else files, ignored)
+            return replace(verdict, detail="\n".join([verdict.detail, *notes]))
+        if self._has_exited_early(problem, run, reference):
+            detail = "the answer ended the test runner before it had finished"
+            return replace(verdict, outcome=Outcome.RUNTIME_ERROR, detail=detail, tests_passed=0)
+        return verdict
+
+    def check_reference(self, problem: Problem) -> None:
+        """Raise `JudgeError` if the project has a reference solution that does not pass here."""
+        if project_of(problem).reference:
+            self._reference(problem, self._key(problem))
+
+    def _has_exited_early(self, problem: Problem, run: TestRun, reference: _Baseline | None) -> bool:
+        """Whether the answer ended the test runner early: the run succeeded, but lacks the runner's summary.
+
+        It counts only if a run without the answer does print a summary.
+        """
+        if run.execution.exit_code != 0:
+            return False
+        if forgery.is_cut_short(run):
+            return True
+        return not forgery.has_summary(run) and (reference or self._untouched(problem)).has_summary
+
+    def _check_project(self, problem: Problem, key: str, run: TestRun, expected: Sequence[ExpectedTest]) -> None:
+        """Raise `JudgeError` if the failure of this run is the project's or the machine's."""
+        project = project_of(problem)
+        faults = _signs_of_a_fault(run, project, expected)
+        if not project.reference:
+            if faults and (shared := faults & self._untouched(problem).faults):
+                raise JudgeError(f"the project does not work here, with or without this answer: {min(shared)}")
+            if run.built and not run.report and not _mentions_report(project):  # then no answer could pass
+                raise JudgeError(f'{_NO_REPORT}; with pytest, add --junitxml="$REPORT"')
+            return
+        if faults:  # the machine may have changed since the reference passed
+            self._reference(problem, key, trusts_cache=False)
+        has_missing = any(test.status is Status.MISSING for test in results_of(expected, run.tests))
+        if has_missing and len(run.tests) >= len(expected):
+            self._check_names_are_stable(problem, key, expected)
+
+    def _check_names_are_stable(self, problem: Problem, key: str, expected: Sequence[ExpectedTest]) -> None:
+        with self._locks[key]:
+            if key not in self._repeated:
+                again = results_of(expected, self._run(problem, project_of(problem).reference).tests)
+                self._repeated.add(key)
+                if name := next((test.name for test in again if test.status is Status.MISSING), None):
+                    self._of_reference[key] = (
+                        f"the test {quote(name)} has another name in each run; give it a fixed one, or name the tests "
+                        "in 'expected_tests'"
+                    )
+        self._reference(problem, key)
+
+    def dependencies(self, problem: Problem) -> list[Dependency]:
+        """The packages of a problem, followed by its setup. Which setup that is depends on the packages' versions."""
+        project, packages = problem.project, packages_of(problem.project)
+        if project is None or project.dependencies.setup is None:
+            return packages
+        run = partial(self._execute, dependencies=packages)
+        return [*packages, setup_of(project, problem.language, packages, self._versions.get(problem.language, {}), run)]
+
+    def in_order_of_preparing(self, problems: Iterable[Problem]) -> Iterator[Dependency]:
+        """Yield each dependency of the problems once. The caller must install it before taking the next.
+
+        A setup is left out if one of its packages failed.
+        """
+        seen: set[Dependency] = set()
+        for problem in problems:
+            packages = packages_of(problem.project)
+            yield from (package for package in packages if package not in seen)
+            seen.update(packages)
+            if all((state := package.state()) and state.version for package in packages):
+                setups = set(self.dependencies(problem)) - seen
+                yield from setups
+                seen |= setups
+
+    def _key(self, problem: Problem) -> str:
+        """The cache key for the reference solution's result: everything that this result depends on."""
+        try:
+            versions = {**self._versions.get(problem.language, {}), **store.versions(self.dependencies(problem))}
+        except DependencyError as error:
+            raise JudgeError(str(error)) from error
+        machine = (__version__, self._context.sandbox.tier, versions, self._python.version, self._python.packages)
+        content = (problem.hash, project_of(problem).reference, self._limits(problem), machine, _STORED)
+        return hashlib.sha256(ascii(content).encode()).hexdigest()
+
+    def _reference(self, problem: Problem, key: str, *, trusts_cache: bool = True) -> _Baseline:
+        """The result of testing the project with its reference solution, which has to pass.
+
+        Raises:
+            JudgeError: the reference solution does not pass.
+        """
+        with self._locks[key]:
+            if key not in self._of_reference:
+                if trusts_cache and speedups_enabled():
+                    with suppress(OSError, ValueError, TypeError):
+                        return _load(cache_path(_CACHE, key))
+                self._of_reference[key] = found = self._try_reference(problem)
+                if not isinstance(found, str):
+                    with suppress(JudgeError):  # only time is lost
+                        cached_directory(_CACHE, key, partial(_store, found), cache_error)
+        if isinstance(found := self._of_reference[key], str):
+            raise JudgeError(found)
+        return found
+
+    def _try_reference(self, problem: Problem) -> _Baseline | str:
+        project = project_of(problem)
+        run = self._run(problem, project.reference)
+        tests = own_tests.without_reference_tests(project, run.tests)
+        expected = expected_from(project.expected_tests, tests)
+        verdict = _verdict(run, project, expected, self._limits(problem), VerdictBuilder(Sample(problem.id, 0, "")))
+        if run.tests and not tests:
+            return "all tests of the project are in its reference's own files, which no model sees; add hidden tests"
+        if verdict.passed and (own := [one for one in results_of(expected, tests) if one.status is Status.MISSING]):
+            return f"the expected test {quote(own[0].name)} is in the reference's own files, which no model sees"
+        if verdict.passed and (project.expected_tests or run.execution.exit_code == 0):
+            return _Baseline(expected, forgery.has_summary(run))
+        cause = min(_signs_of_a_fault(run, project, expected), default=verdict.outcome.replace("_", " "))
+        if verdict.passed:
+            cause = f"exit status {run.execution.exit_code}"
+        elif tests and all(test.status is Status.SKIPPED for test in tests):
+            cause = "every test is reported as skipped"
+        elif cause.endswith(" is missing") and problem.language is Language.PYTHON and self._context.python is None:
+            cause += "; name an environment that has it with --python"
+        return shorten(f"the project's own reference fails here: {cause}\n{verdict.detail or run.output}")
+
+    def _untouched(self, problem: Problem) -> _Baseline:
+        with self._locks[problem.hash]:
+            if problem.hash not in self._of_untouched:
+                project, run = project_of(problem), self._run(problem, {})
+                expected = expected_from(project.expected_tests, run.tests)
+                faults = _signs_of_a_fault(run, project, expected, is_whole=len(run.tests) >= len(expected))
+                self._of_untouched[problem.hash] = _Baseline(expected, forgery.has_summary(run), frozenset(faults))
+        return self._of_untouched[problem.hash]
+
+    def _run(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None = None) -> TestRun:
+        project = project_of(problem)
+        if patched is not None:
+            project, changed = patched.archived(project, changed)
+        command = project_command(project, changed, self._limits(problem), (), {})
+        return TestRun.of(self._execute(command, self.dependencies(problem)))
+
+    def _execute(self, command: Command, dependencies: Sequence[Dependency]) -> Execution:
+        """Run a command that sees all tools, and these dependencies."""
+        directories = [*self._python.read_only, *all_tools().directories, *([store.root()] if dependencies else [])]
+        env = tool_variables(self._python, dependencies)
+        return self._context.run(replace(command, read_only=tuple(dict.fromkeys(directories)), env=env))
+
+    def _limits(self, problem: Problem) -> ResourceLimits:
+        limits, compiling = problem.limits.apply(project_limits(self._context.limits)), self._context.compile_limits()
+        tree_mb = sum(map(len, project_of(problem).tree.files.values())) // MEBIBYTE
+        return replace(
+            compiling,
+            cpu_s=limits.cpu_s,
+            memory_mb=limits.memory_mb,
+            processes=compiling.processes if problem.limits.processes is None else problem.limits.processes,
+            tmp_mb=_TMP_MB + tree_mb,
+            address_space=False,
+        )
+
+
+def _notes_on_edits(project: Project, files: Mapping[str, str], ignored: Sequence[str]) -> Iterator[str]:
+    """Lines for a failed answer's detail, where its edits may have had another effect than the model meant."""
+    if ignored:
+        yield f"changes to the tests and their configuration were left out: {', '.join(ignored)}"
+    for path, text in files.items():
+        if dropped := recaps.dropped_definitions(text, project.text(path) or ""):
+            yield f"{path} no longer defines {', '.join(dropped[:_MAX_NAMED])}; a code block replaces the whole file"
+
+
+def project_limits(usual: Limits) -> Limits:
+    """The limits for building and testing together, in a run that has the `usual` ones for a program."""
+    return replace(
+        usual, cpu_s=_BUILD_AND_TEST_S + usual.cpu_s, memory_mb=max(usual.compile_memory_mb, usual.memory_mb)
+    )
+
+
+def project_of(problem: Problem) -> Project:
+    """The project of a problem that has one."""
+    assert problem.project is not None
+    return problem.project
+
+
+def _store(baseline: _Baseline, directory: Path) -> None:
+    (directory / _STORED).write_text(json.dumps([baseline.expected, baseline.has_summary]))
+
+
+def _load(directory: Path) -> _Baseline:
+    expected, has_summary = json.loads((directory / _STORED).read_bytes())
+    return _Baseline([ExpectedTest(*test) for test in expected], has_summary)
+
+
+def _verdict(
+    run: TestRun, project: Project, expected: Sequence[ExpectedTest], limits: ResourceLimits, builder: VerdictBuilder
+) -> Verdict:
+    results = results_of(expected, run.tests)
+    failed = [test for test in results if test.status is not Status.PASSED]
+    none_ran = all(test.status is Status.MISSING for test in results)
+    ended = failure(run.execution, limits)
+    # A test file that can't be loaded is reported under a name that nobody expects.
+    not_loaded = [test.message for test in run.tests if test.status is Status.FAILED and none_ran]
+    output = "\n".join([*not_loaded, run.output]).strip()
+    if none_ran and not run.tests and not run.report.startswith("<"):
+        output = f"{output}\n{run.report}".strip()
+    limit = "" if ended is None or run.execution.killed_by is None else f"the commands {ended[1]}\n"
+    if not run.built or (none_ran and not limit and messages.says_not_compiled(output)):
+        errors = limit + messages.compiler_errors(output, project)
+        return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=limit + output, errors=errors)
+    build = partial(builder.build, compiled=True, cpu_s=run.execution.cpu_s, total=len(results))
+    if ended is not None and limit:
+        return build(ended[0], detail=limit + run.output, errors=limit, passed=0)
+    if results and not failed:
+        return build(Outcome.ACCEPTED, passed=len(results))
+    if run.is_report_cut:
+        return build(Outcome.OUTPUT_LIMIT, detail="the report of the tests is too long", passed=0)
+    crash = Outcome.RUNTIME_ERROR if ended is None else ended[0]
+    # The answer has run, so the output may be its own and have what it saw of the tests.
+    known = "\n".join(
+        [builder.answer, *(project.text(path) or "" for path in project.paths() if project.is_editable(path))]
+    )
+    if none_ran:
+        detail = f"{messages.NO_TEST_REPORTED} (exit status {run.execution.exit_code})\n"
+        errors = f"{messages.NO_TEST_REPORTED}\n{own_exception(output, known)}"
+        return build(crash, detail=detail + output, errors=errors, passed=0)
+    has_ended_early = any(test.status is Status.MISSING for test in failed)
+    return build(
+        crash if has_ended_early else Outcome.RUNTIME_ERROR if messages.crashed(failed[0]) else Outcome.WRONG_ANSWER,
+        detail=messages.failure_details(failed, len(results)) + (f"\n\n{run.output}" if has_ended_early else ""),
+        errors=messages.failed_tests(failed, len(results), known),
+        passed=len(results) - len(failed),
+    )
+
+
+def _signs_of_a_fault(
+    run: TestRun, project: Project, expected: Sequence[ExpectedTest], *, is_whole: bool = False
+) -> set[str]:
+    """Descriptions of the failures in a test run that the machine or the problem may have caused.
+
+    A test that did not run is a sign only if the run succeeded or `is_whole`. Otherwise the code may have ended it.
+    """
+    missing = messages.missing_names(f"{run.output}\n{run.report}")
+    signs = {f"{quote(name)} is missing" for name in missing if not _is_for_the_answer(name, project)}
+    if lacks_test_names(run.report):
+        signs.add("cargo names no tests in its report; run it without -q")
+    elif run.execution.exit_code == 0 and not run.tests:
+        signs.add(_NO_REPORT)
+    elif run.execution.exit_code == 0 or is_whole:
+        absent = (test for test in results_of(expected, run.tests) if test.status in (Status.MISSING, Status.SKIPPED))
+        signs |= {f"the test {quote(test.name)} is not run" for test in absent}
+    return signs
+
+
+def _mentions_report(project: Project) -> bool:
+    """Whether any command or file of the project names the variable that has the report's path."""
+    texts = (project.test, project.build, project.dependencies.setup, *map(project.text, project.paths()))
+    return any("REPORT" in text for text in texts if text)
+
+
+def _is_for_the_answer(missing: str, project: Project) -> bool:
+    """Whether a module or header that was not found may be a file that the answer has to create."""
+    last_names = {PurePosixPath(missing).stem, missing.rpartition(".")[2]}
+    parts = {name for path in project.editable for name in PurePosixPath(path).with_suffix("").parts}
+    return missing.startswith(".") or not last_names.isdisjoint(parts)

@@ -1,0 +1,114 @@
+"""Lists the kinds of task, and passes each problem to the kind that accepts it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from halo_forge.events import Listener
+from halo_forge.plan import Download
+from halo_forge.tasks import single_file
+from halo_forge.tasks.base import Kind, NeedsSetUp, SetUp, Task, TaskContext
+from halo_forge.tasks.project import task as project
+from halo_forge.tasks.project.verifier import ProjectVerifier
+from halo_forge.tasks.repository import task as repository
+from halo_forge.tasks.swe_bench import task as swe_bench
+from halo_forge.types import Language, Problem, Sample, Verdict
+from halo_forge.verifiers.base import JudgeContext, Verifier
+from halo_forge.verifiers.registry import AUTO, AutoVerifier, open_program_verifier
+
+KINDS: Mapping[str, Kind] = {
+    "swe-bench": swe_bench.KIND,
+    "repository": repository.KIND,
+    "project": project.KIND,
+    "single file": single_file.KIND,
+}
+"""A problem belongs to the first kind that accepts it. The last kind accepts every problem."""
+
+
+def kind_of(problem: Problem) -> Kind:
+    """The kind of task that a problem is."""
+    return next(kind for kind in KINDS.values() if kind.accepts(problem))
+
+
+class Tasks:
+    """One task of each kind. It is also the verifier ``auto``, which judges every problem as its task does."""
+
+    name = AUTO
+
+    def __init__(self, context: JudgeContext, programs: Verifier) -> None:
+        """`programs` judges the problems that ask for an ordinary program."""
+        versions = programs.versions if isinstance(programs, AutoVerifier) else {}
+        self.programs = programs
+        self._tasks = {kind: kind.open(TaskContext(context, programs, versions)) for kind in KINDS.values()}
+
+    @property
+    def languages(self) -> frozenset[Language]:
+        return self.programs.languages
+
+    def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
+        return self.programs.prepare(languages)
+
+    def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        return self.of(problem).verify(problem, sample)
+
+    def of(self, problem: Problem) -> Task:
+        """The task that handles a problem."""
+        return self._tasks[kind_of(problem)]
+
+    @property
+    def projects(self) -> ProjectVerifier:
+        """The verifier of projects, which knows their dependencies."""
+        task = self._tasks[project.KIND]
+        assert isinstance(task, project.ProjectTask)
+        return task.verifier
+
+    def set_up(
+        self,
+        problems: Sequence[Problem],
+        listener: Listener,
+        *,
+        workers: int,
+        builds: bool = True,
+        dry_run: bool = False,
+    ) -> SetUp:
+        """See `NeedsSetUp.set_up`."""
+        faults: dict[str, str] = {}
+        versions: dict[str, str] = {}
+        for task, own in self._needing_set_up(problems):
+            done = task.set_up(own, listener, workers=workers, builds=builds, dry_run=dry_run)
+            faults |= done.faults
+            versions |= done.versions
+        return SetUp(faults, versions)
+
+    def downloads(self, problems: Sequence[Problem], workers: int) -> list[Download]:
+        """See `NeedsSetUp.downloads`."""
+        return [one for task, own in self._needing_set_up(problems) for one in task.downloads(own, workers)]
+
+    def ignore_stored_checks(self) -> None:
+        """See `NeedsSetUp.ignore_stored_checks`."""
+        for task in self._tasks.values():
+            if isinstance(task, NeedsSetUp):
+                task.ignore_stored_checks()
+
+    def _needing_set_up(self, problems: Sequence[Problem]) -> Iterator[tuple[NeedsSetUp, list[Problem]]]:
+        """Each task that needs a set-up, with those of its problems that can be judged, if there are any."""
+        for task in self._tasks.values():
+            if isinstance(task, NeedsSetUp):
+                own = [problem for problem in problems if problem.fault is None and self.of(problem) is task]
+                if own:
+                    yield task, own
+
+
+def open_tasks(name: str, context: JudgeContext) -> tuple[Tasks, Verifier]:
+    """The tasks, and the verifier called `name`. Only the verifier ``auto`` judges more than ordinary programs.
+
+    Raises:
+        ToolchainError: there is no such verifier, or it is a plug-in that cannot be loaded.
+    """
+    tasks = Tasks(context, open_program_verifier(name, context))
+    return tasks, tasks if name == AUTO else tasks.programs
+
+
+def open_verifier(name: str, context: JudgeContext) -> Verifier:
+    """The verifier of `open_tasks`."""
+    return open_tasks(name, context)[1]

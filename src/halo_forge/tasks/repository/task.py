@@ -1,0 +1,59 @@
+"""A repository's function as a task. The workspace has neither the tests nor any copy of the function's body."""
+
+from __future__ import annotations
+
+from pathlib import PurePosixPath
+
+from halo_forge.project import PLACEHOLDER
+from halo_forge.sandbox.environment import PATH
+from halo_forge.sandbox.workspace import Workspace
+from halo_forge.tasks.base import Kind, TaskContext
+from halo_forge.tasks.patches import collect_patch
+from halo_forge.tasks.project.task import patch_rules, visible_files
+from halo_forge.tasks.repository.jobs import with_visible_files
+from halo_forge.tasks.repository.verifier import RepositoryVerifier, parts_of
+from halo_forge.tasks.workspaces import Surroundings, open_tree
+from halo_forge.types import Answer, Problem, Sample, Verdict
+
+
+def describe(problem: Problem) -> str:
+    project, blank = parts_of(problem)
+    return (
+        f"{project.task or problem.prompt}\n\n"
+        f"In {project.editable[0]}, the body of `{blank.name}` is now `{PLACEHOLDER}`. Replace it. Only that "
+        "function is kept, with the imports and new helpers in its file that it needs."
+    )
+
+
+class RepositoryTask:
+    """Implements `halo_forge.tasks.base.Task`."""
+
+    def __init__(self, context: TaskContext) -> None:
+        self._context = context.judge
+        self._verifier = RepositoryVerifier(context.judge)
+
+    def check(self, problem: Problem) -> None:
+        self._verifier.check_original(problem)
+
+    def open(self, problem: Problem, path: str) -> Workspace:
+        project, _ = parts_of(problem)
+        checkout = self._verifier.checkout(problem)
+        mounts = checkout.originals.mounts(project.editable[0])
+        env = {
+            **checkout.python.env,
+            "PATH": f"{checkout.python.executable.parent}:{PATH}",
+            "PYTHONPATH": ":".join(str(PurePosixPath(path, root)) for root in checkout.roots),
+            "PYTHONDONTWRITEBYTECODE": "1",
+        }
+        tree = visible_files(with_visible_files(project))
+        return open_tree(self._context, problem, tree, path, Surroundings(mounts.read_only, env, mounts.hidden))
+
+    def answer(self, problem: Problem, workspace: Workspace) -> Answer:
+        project, _ = parts_of(problem)
+        return collect_patch(self._context, workspace, patch_rules(with_visible_files(project)))
+
+    def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        return self._verifier.verify(problem, sample)
+
+
+KIND = Kind(lambda problem: problem.blank is not None, describe, RepositoryTask)

@@ -1,0 +1,82 @@
+"""Gives an agent a shell in the workspace of a task. It limits each command, and knows no kind of task."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+
+from halo_forge.errors import ToolchainError
+from halo_forge.sandbox.environment import MEBIBYTE, PATH
+from halo_forge.sandbox.workspace import Workspace
+from halo_forge.tasks.base import Task
+from halo_forge.tasks.registry import Tasks, kind_of
+from halo_forge.types import Answer, CommandResult, KilledBy, Problem, SampleForm, TestStyle
+
+_OUTPUT_MB = 64  # a careless grep in django prints 35 MB
+_WALL_PER_CPU = 2  # the limit on elapsed time only ends commands that wait
+
+
+@dataclass(frozen=True, slots=True)
+class AgentShell:
+    """An open workspace, as `halo_forge.solvers.agent.loop.Shell`."""
+
+    task: Task
+    problem: Problem
+    workspace: Workspace
+    env: Mapping[str, str]
+    cpu_s: float
+
+    @property
+    def path(self) -> str:
+        return self.workspace.path
+
+    def run(self, command: str) -> CommandResult:
+        wall_s = _WALL_PER_CPU * self.cpu_s
+        done = self.workspace.run(
+            command,
+            env=self.env,
+            cpu_s=self.cpu_s,
+            timeout_s=wall_s,
+            output_bytes=_OUTPUT_MB * MEBIBYTE,
+            merge_stderr=True,
+        )
+        if done.killed_by is None:
+            return CommandResult(done.stdout, done.exit_code if done.signal is None else 128 + done.signal)
+        limits = {
+            KilledBy.CPU: f"used more than {self.cpu_s:g} s of CPU time",
+            KilledBy.WALL: f"did not end within {wall_s:g} s",
+            KilledBy.MEMORY: "used too much memory",
+            KilledBy.OUTPUT: f"printed more than {_OUTPUT_MB} MB",
+            KilledBy.FILES: "filled the disk",
+        }
+        return CommandResult(done.stdout, None, limits[done.killed_by], done.killed_by in (KilledBy.CPU, KilledBy.WALL))
+
+    def answer(self, submitted: str | None = None) -> Answer:
+        if submitted is None:
+            return self.task.answer(self.problem, self.workspace)
+        if self.problem.test_style is TestStyle.PROJECT:
+            return Answer(submitted, SampleForm.PATCH)
+        # An ordinary problem is judged by its file, so a patch only says that the agent has submitted.
+        return self.answer() if submitted else Answer("", SampleForm.PROGRAM)
+
+
+class AgentWorkspaces:
+    """Implements `halo_forge.solvers.agent.loop.Workspaces`. Safe to use from several threads at once."""
+
+    def __init__(self, tasks: Tasks) -> None:
+        """Raises `ToolchainError` if git is missing."""
+        if shutil.which("git", path=PATH) is None:
+            raise ToolchainError("an agent needs git, and the system has none; install it (Debian: apt install git)")
+        self._tasks = tasks
+
+    def task(self, problem: Problem) -> str:
+        return kind_of(problem).describe(problem)
+
+    @contextlib.contextmanager
+    def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> Iterator[AgentShell]:
+        task = self._tasks.of(problem)
+        task.check(problem)
+        with task.open(problem, path) as workspace:
+            yield AgentShell(task, problem, workspace, env, cpu_s)

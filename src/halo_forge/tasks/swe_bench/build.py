@@ -1,0 +1,135 @@
+"""The child process that builds one environment: Python and conda's packages from conda-forge, the others with pip.
+
+Its argument is the directory, and standard input has the `Pins` as JSON. It needs neither conda nor root, and runs no
+link script of a conda package. If it fails, the last line of its standard error says why.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Sequence
+from datetime import datetime
+from pathlib import Path
+
+import rattler
+from rattler.exceptions import SolverError
+
+from halo_forge._util.cache import lock_directory
+from halo_forge.errors import last_line
+from halo_forge.tasks.swe_bench import cache
+from halo_forge.tasks.swe_bench.environments import LAYER_VARIABLE, LEFT_OUT_FILE, Environment
+from halo_forge.tasks.swe_bench.recipes import Pin, Pins, package_name
+
+_PASSING_FAULT = re.compile(rb"Retrying \(|ConnectionError|ReadTimeout|HTTP error 5|Could not fetch URL|No space left")
+# Tools such as tox start this Python without the instance's virtual environment, and so without its package.
+_LAYER_HOOK = (
+    "import os, site; site.addsitedir(os.environ.get({variable!r}, '/tmp/env') + '/lib/python{minor}/site-packages')\n"
+)
+
+
+class _Solver:
+    """Finds conda-forge's packages for as many pins as possible."""
+
+    def __init__(self, packages: Path, cut_off: datetime | None) -> None:
+        self.specs: list[str] = []
+        self.records: list[rattler.RepoDataRecord] = []
+        self._gateway = rattler.Gateway(cache_dir=packages / "index")
+        self._cut_off = cut_off
+
+    async def add(self, *specs: str) -> bool:
+        """Require these packages too, if that can be solved. Returns whether it can."""
+        try:
+            self.records = await rattler.solve(
+                [os.environ.get("HALO_FORGE_CONDA_CHANNEL") or "conda-forge"],
+                [*self.specs, *specs],
+                gateway=self._gateway,
+                virtual_packages=rattler.VirtualPackage.detect(),
+                exclude_newer=self._cut_off,
+                timestamp_policy="allow-missing",
+            )
+        except SolverError:
+            return False
+        self.specs += specs
+        return True
+
+    async def add_pins(self, pins: Sequence[Pin]) -> list[Pin]:
+        """Require these versions, halving the list where it can't be solved. Returns the pins that were given up."""
+        if await self.add(*(f"{name}=={version}" for name, version in pins)):
+            return []
+        half = len(pins) // 2
+        return list(pins) if half == 0 else [*await self.add_pins(pins[:half]), *await self.add_pins(pins[half:])]
+
+
+async def _install_from_conda(environment: Environment, directory: Path) -> list[Pin]:
+    """Install Python and what conda-forge has. Returns the Python packages that it lacks."""
+    pins, packages = environment.pins, cache.root() / "conda-packages"
+    packages.mkdir(exist_ok=True)
+    os.utime(packages)
+    lock_directory(packages)  # until this process ends
+    solver = _Solver(packages, environment.cut_off)
+    for version in (pins.python, environment.minor_version):
+        if await solver.add(f"python {version}.*", "pip"):
+            break
+    else:
+        sys.exit(f"conda-forge has no Python {environment.minor_version} for this machine")
+    lacking = await solver.add_pins(pins.conda)
+    await solver.add_pins(pins.libraries)
+    await rattler.install(solver.records, directory, cache_dir=packages / "files", show_progress=False)
+    return lacking
+
+
+def _install_with_pip(environment: Environment, pins: Sequence[Pin]) -> list[str]:
+    """Install exactly these versions. Returns those that can't be installed, such as one that needs a C library."""
+    if not pins:
+        return []
+    wanted = [f"{name}=={version}" for name, version in pins]
+    command = [str(environment.python), "-I", "-m", "pip", "--disable-pip-version-check", "install", "--no-deps"]
+    command += [] if environment.pins.is_trusted else ["--only-binary=:all:"]
+    env = {
+        **os.environ,
+        "PIP_USER": "0",
+        "PIP_REQUIRE_VIRTUALENV": "0",
+        "PIP_CONSTRAINT": os.devnull,
+        "LC_ALL": "C.UTF-8",
+    }
+    done = subprocess.run([*command, *wanted], capture_output=True, env=env, check=False)
+    if done.returncode == 0:
+        return []
+    # The environment is kept, so it must not lack a package because of a passing fault. And pip must not start again
+    # after it has installed a record's own packages, whose .pth files would then run outside the sandbox.
+    if _PASSING_FAULT.search(done.stderr) or not environment.pins.is_trusted:
+        sys.exit(f"pip: {last_line(done.stderr)}")
+    half = len(pins) // 2
+    if half == 0:
+        return wanted
+    return [*_install_with_pip(environment, pins[:half]), *_install_with_pip(environment, pins[half:])]
+
+
+def main() -> None:
+    """Build the environment."""
+    os.umask(0o022)  # programs may run as a different user
+    directory, given = Path(sys.argv[1]), json.load(sys.stdin)
+    listed = {key: tuple(map(tuple, value)) for key, value in given.items() if isinstance(value, list)}
+    environment = Environment(Pins(**given | listed))
+    try:
+        lacking = asyncio.run(_install_from_conda(environment, directory))
+    except Exception as error:  # rattler's exceptions have no common base
+        sys.exit(f"conda-forge: {' '.join(str(error).split())}")
+    by_name = {package_name(name): (name, version) for name, version in (*lacking, *environment.pins.pip)}
+    left_out = _install_with_pip(environment, list(by_name.values()))
+    (directory / LEFT_OUT_FILE).write_text(json.dumps(left_out))
+    hook = _LAYER_HOOK.format(variable=LAYER_VARIABLE, minor=environment.minor_version)
+    (environment.site_packages / "halo-forge-layer.pth").write_text(hook)
+    shutil.rmtree(directory / "conda-meta")  # nothing reads it, and it has megabytes
+    environment.wheels.mkdir()
+    directory.chmod(0o755)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,234 @@
+"""Installs an instance's commit once in the sandbox, stores it, and makes fresh trees of it for tests and agents.
+
+Four archives are stored: the git directory with that one commit, the files of the tree, the layer
+(`halo_forge.tasks.swe_bench.environments`), and bytecode.
+"""
+
+from __future__ import annotations
+
+import io
+import re
+import tarfile
+from collections.abc import Mapping, Set
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from pathlib import Path, PurePosixPath
+
+from halo_forge.dependencies.store import DependencyError
+from halo_forge.errors import JudgeError, last_line
+from halo_forge.project import Tree
+from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
+from halo_forge.sandbox.environment import PATH, speedups_enabled
+from halo_forge.tasks.repository.originals import Originals
+from halo_forge.tasks.swe_bench import script
+from halo_forge.tasks.swe_bench.clones import Clone, Tick
+from halo_forge.tasks.swe_bench.environments import LAYER_VARIABLE, Environment
+from halo_forge.tasks.swe_bench.recipes import Recipe
+from halo_forge.types import Execution
+from halo_forge.verifiers.base import JudgeContext, failure
+from halo_forge.verifiers.registry import all_tools
+
+GIT, FILES, LAYER, BYTECODE = "git.tar", "files.tar.gz", "layer.tar.gz", "bytecode.tar.gz"
+OFFICIAL_TIMEOUT_S = 1800.0
+LIMITS = ResourceLimits(
+    cpu_s=OFFICIAL_TIMEOUT_S,
+    memory_mb=8192,
+    output_bytes=64 * 1024**2,
+    file_mb=2048,
+    tmp_mb=4096,
+    processes=512,
+    address_space=False,
+)
+_MAX_WHEELS = 40  # that one installation may ask for
+_LACKING = re.compile(r"No matching distribution found for ([A-Za-z0-9][^;\n@]*?)(?: \(from .*|;.*)?$", re.M)
+_CAUSE = re.compile(r"^ *(\w+Error\b.*|(?:ERROR|.*\berror): (?!subprocess-exited|metadata-generation|legacy-).*)", re.M)
+_ENV = {
+    "USER": "sandbox",  # there is no /etc/passwd
+    "PIP_NO_INDEX": "1",
+    "PIP_DISABLE_PIP_VERSION_CHECK": "1",
+    "PIP_NO_CACHE_DIR": "off",
+    "GIT_CONFIG_NOSYSTEM": "1",
+    **dict.fromkeys(("GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME"), "SWE-bench"),
+    **dict.fromkeys(("GIT_AUTHOR_EMAIL", "GIT_COMMITTER_EMAIL"), "setup@swebench.invalid"),
+    **dict.fromkeys(("OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS", "MKL_NUM_THREADS", "NUMEXPR_NUM_THREADS"), "1"),
+}
+
+# Each of these scripts starts in the tree. The files that it is given are in $TMPDIR.
+ENTER = f"""
+mkdir -p "$TMPDIR/testbed" && cd "$TMPDIR/testbed" || exit
+export TESTBED="$PWD" {LAYER_VARIABLE}="$TMPDIR/env" PATH="$TMPDIR/env/bin:$PATH"
+[ -z "$IMPORT_FROM_TREE" ] || export PYTHONPATH="$PWD:$PWD/src"
+"""
+UNPACK = f"""
+[ ! -f "$TMPDIR/{FILES}" ] || tar -xozif "$TMPDIR/{FILES}" --strip-components=1 || exit
+tar -xof "$TMPDIR/{GIT}" && git read-tree HEAD && tar -xozf "$TMPDIR/{LAYER}" -C "$TMPDIR" || exit
+(cd "$TMPDIR" && xargs -0r sed -i "s|@TESTBED@|$OLDPWD|g; s|@LAYER@|$TMPDIR/env|g" <env/moved) || exit
+"""
+# The files keep their dates in the archive. So stored bytecode fits them, and a build sees only an answer's as new.
+_INSTALL = f"""
+set -o pipefail
+result=$1 commit=$2 tag=$3 pre_install=$4 install=$5 python=$6 minor=$7
+{ENTER}
+git init --quiet --template= && git symbolic-ref HEAD refs/heads/main && cp "$TMPDIR"/pack-* .git/objects/pack || exit
+echo "$commit" >.git/shallow && git -c core.logAllRefUpdates=false reset --quiet --hard "$commit" || exit
+[ -z "$tag" ] || git tag "$tag"
+mkdir -p ../env/bin || exit
+if [ -n "$python" ]; then
+    mkdir -p "../env/lib/python$minor/site-packages"
+    printf 'home = %s\\ninclude-system-site-packages = true\\n' "${{python%/*}}" >../env/pyvenv.cfg
+    for name in python python3 "python$minor"; do ln -s "$python" "../env/bin/$name"; done
+fi
+bash -c "$pre_install" </dev/null
+git commit --quiet --all --allow-empty --message SWE-bench || exit
+bash -c "$install" </dev/null 2>&1 || exit
+git diff --quiet || git commit --quiet --all --amend --no-edit || exit
+rm -f .git/index && tar -cf ../{GIT} .git && cd .. || exit
+tar --anchored --exclude=testbed/.git --no-anchored --exclude=__pycache__ -cf - testbed | gzip -1 >{FILES} || exit
+grep -rIlFZ "$TMPDIR/" env >moved
+xargs -0r sed -i "s|$TESTBED|@TESTBED@|g; s|$TMPDIR/env|@LAYER@|g" <moved
+mv moved env && tar -cf - env | gzip -1 >{LAYER} && tar -cf - {GIT} {FILES} {LAYER} >>"$result"
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Tools:
+    """What the commands of an instance see besides its tree.
+
+    Attributes:
+        environment: ``None`` if the Python is the user's.
+    """
+
+    context: JudgeContext
+    read_only: tuple[Path, ...]
+    env: Mapping[str, str]
+    environment: Environment | None = None
+    hidden: tuple[Path, ...] = ()
+
+    @classmethod
+    def built(cls, context: JudgeContext, environment: Environment) -> Tools:
+        """The tools of an environment that halo-forge has built."""
+        env = {"PATH": f"{environment.python.parent}:{PATH}", "PIP_FIND_LINKS": environment.wheels.as_uri()}
+        return cls(context, (environment.directory, environment.site_packages), _ENV | env, environment)
+
+    @classmethod
+    def given(cls, context: JudgeContext, clone: Clone, commit: str) -> Tools:
+        """The tools of ``--python``. Nothing can be installed there, so the tree is put first on the module path.
+
+        The environment's own copy of the repository is hidden, because it may have the fix.
+        """
+        python = context.python
+        assert python is not None
+        sources: dict[str, bytes] = {}
+        with suppress(DependencyError):  # it has no Python file
+            members = read_archive(clone.git("archive", "--format=tar", commit, "*.py"))
+            sources = {name: content for name, (_, content) in members.items()}
+        mounts = Originals(python, Tree(sources), (".", "src"), [clone.git_directory]).mounts()
+        read_only = tuple(dict.fromkeys([*mounts.read_only, *all_tools().directories]))
+        env = {"PATH": f"{python.executable.parent}:{all_tools().path}", "IMPORT_FROM_TREE": "1"}
+        return cls(context, read_only, _ENV | env, hidden=mounts.hidden)
+
+    def run(
+        self, shell: str, *arguments: str, files: Mapping[str, bytes], limits: ResourceLimits = LIMITS
+    ) -> Execution:
+        """Run a bash script. Its first argument is the path of the result."""
+        argv = ("/bin/bash", "-c", shell, "bash", RESULT_PATH, *arguments)
+        command = Command(
+            argv, limits, files, wants_result=True, env=self.env, archive=FILES if FILES in files else None
+        )
+        return self.context.run(replace(command, read_only=self.read_only, hidden=self.hidden))
+
+
+@dataclass(frozen=True, slots=True)
+class Wheels:
+    """Downloads the packages that pip has asked for in the sandbox, which has no network.
+
+    Use it only for the commit and its gold patch: a model's patch must not choose what is downloaded.
+    """
+
+    environment: Environment | None
+    repository: str
+    tick: Tick
+    _fetched: set[str] = field(default_factory=set)
+
+    def fetch_lacking(self, output: bytes) -> bool:
+        """Download what pip did not find, according to its `output`. Returns whether another try can get further.
+
+        Raises:
+            DependencyError: a package can't be downloaded.
+        """
+        lacking = set(_LACKING.findall(output.decode(errors="replace"))) - self._fetched
+        if self.environment is None or len(self._fetched) >= _MAX_WHEELS:
+            return False
+        for requirement in lacking:
+            self.environment.fetch_wheels(requirement, self.repository, self.tick)
+        self._fetched.update(lacking)
+        return bool(lacking)
+
+
+def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: Path, tick: Tick) -> None:
+    """Install a commit, and store `GIT`, `FILES` and `LAYER` in `directory`.
+
+    Raises:
+        DependencyError: installing fails.
+    """
+    commit = clone.git("rev-parse", f"{commit}^{{commit}}").decode().strip()
+    pack, environment = clone.pack(commit, directory), tools.environment
+    pre_install = "\n".join(map(script.adapted_command, recipe.pre_install))
+    arguments = [commit, clone.last_tag(commit) or "", pre_install, script.adapted_command(recipe.install or ":")]
+    arguments += [] if environment is None else [str(environment.python), environment.minor_version]
+    wheels = Wheels(environment, clone.repository, tick)
+    while (ended := failure(execution := tools.run(_INSTALL, *arguments, files=pack), LIMITS)) is not None:
+        if execution.killed_by is not None:
+            raise DependencyError(f"installing the commit {ended[1]}")
+        if not wheels.fetch_lacking(execution.stdout):
+            raise DependencyError(f"the commit can't be installed: {_cause(execution)}")
+    stored = read_archive(execution.result)
+    for name in (GIT, FILES, LAYER):
+        (directory / name).write_bytes(stored[name][1])
+
+
+def _cause(execution: Execution) -> str:
+    """The line of a failed installation that most likely names the cause. pip's own last lines never do."""
+    output = (execution.stdout + execution.stderr).decode(errors="replace")
+    causes = _CAUSE.findall(output)
+    return (causes[0] if causes else last_line(execution.stderr or execution.stdout))[:300]
+
+
+def stored_archives(directory: Path, *, with_bytecode: bool) -> dict[str, bytes]:
+    """The files that `UNPACK` needs."""
+    archives = {name: (directory / name).read_bytes() for name in (GIT, FILES, LAYER)}
+    if with_bytecode and speedups_enabled() and (directory / BYTECODE).exists():
+        archives[FILES] += (directory / BYTECODE).read_bytes()
+    return archives
+
+
+def store_bytecode(archive: bytes, changed: Set[str], directory: Path) -> None:
+    """Store the bytecode that a run of the tests left, except that of the files `changed`, which would show the fix.
+
+    Compiling the imported modules again is half the time of most instances.
+    """
+    hidden = {(PurePosixPath(path).parent, PurePosixPath(path).stem) for path in changed}
+    with tarfile.open(directory / BYTECODE, "w:gz", compresslevel=1) as stored:
+        for name, (member, content) in read_archive(archive).items():
+            path = PurePosixPath(name).relative_to("testbed")
+            is_rewritten = "pytest" in path.name.partition(".")[2].lower()  # has the path of the tree in it
+            if not is_rewritten and (path.parent.parent, path.name.partition(".")[0]) not in hidden:
+                stored.addfile(member, io.BytesIO(content))
+
+
+def read_archive(archive: bytes) -> dict[str, tuple[tarfile.TarInfo, bytes]]:
+    """The files and links of a tar archive from the sandbox, by name. Nothing is written to disk."""
+    try:
+        with tarfile.open(fileobj=io.BytesIO(archive), mode="r:") as members:
+            return {
+                member.name: (member, archive[member.offset_data : member.offset_data + member.size])
+                for member in members
+                if member.isreg() or member.issym()
+            }
+    except tarfile.TarError as error:
+        raise JudgeError(f"an archive from the sandbox can't be read: {error}") from error
+
+
+def with_cpu(cpu_s: float, memory_mb: int) -> ResourceLimits:
+    """`LIMITS` with this CPU time, and at least this memory."""
+    return replace(LIMITS, cpu_s=cpu_s, memory_mb=max(LIMITS.memory_mb, memory_mb))

@@ -1,0 +1,136 @@
+"""Git repositories: cloned once from GitHub into the cache, or found in ``HALO_FORGE_REPOS``.
+
+A clone never enters the sandbox, because its later commits have the fixes. `Clone.pack` makes a copy of one commit.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from halo_forge._util.child import run_child
+from halo_forge.dependencies.store import DependencyError
+from halo_forge.errors import ToolchainError, last_line
+from halo_forge.tasks.swe_bench import cache
+
+VARIABLE = "HALO_FORGE_REPOS"
+_HOST = "https://github.com"
+# Variables that would point git at another repository, as they do inside a git hook.
+_REDIRECTING = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_OBJECT_DIRECTORY", "GIT_COMMON_DIR")
+
+Tick = Callable[[], None]
+"""Called again and again during slow work. It raises to cancel the work."""
+
+
+@dataclass(frozen=True, slots=True)
+class Clone:
+    """A repository on this machine.
+
+    Attributes:
+        repository: ``owner/name``.
+        is_local: whether it is the user's. Such a clone is only read.
+    """
+
+    repository: str
+    git_directory: Path
+    is_local: bool
+    tick: Tick
+
+    def require(self, commit: str) -> None:
+        """Make sure that the clone has a commit.
+
+        Raises:
+            DependencyError: it lacks the commit, and can't fetch it.
+        """
+        with suppress(DependencyError):
+            self.git("cat-file", "-e", f"{commit}^{{commit}}")
+            return
+        if self.is_local:
+            where = self.git_directory.parent if self.git_directory.name == ".git" else self.git_directory
+            raise DependencyError(f"the commit {commit[:12]} is not in {where}; fetch it there, or unset {VARIABLE}")
+        try:  # the clone is older than the commit, or the commit is on no branch
+            self.git("fetch", "--quiet", "origin", f"{commit}:refs/fetched/{commit}")
+        except DependencyError as error:
+            raise DependencyError(f"the commit {commit[:12]} of {self.repository} can't be fetched: {error}") from None
+
+    def read(self, commit: str, path: str) -> bytes:
+        """The content of a file at a commit."""
+        return self.git("cat-file", "blob", f"{commit}:{path}")
+
+    def last_tag(self, commit: str) -> str | None:
+        """The nearest version tag among the ancestors of a commit. Some projects take their version from it."""
+        with suppress(DependencyError):
+            return os.fsdecode(self.git("describe", "--tags", "--abbrev=0", "--match=*[0-9]*", commit)).strip()
+        return None
+
+    def pack(self, commit: str, scratch: Path) -> dict[str, bytes]:
+        """The files, by name, of a git pack that has one commit and no history."""
+        objects = self.git("rev-list", "--objects", "--no-walk", commit)
+        with tempfile.TemporaryDirectory(dir=scratch) as directory:
+            # git writes a pack beside the repository's own first. So it gets an empty one that borrows the objects.
+            stored = os.fsdecode(self.git("rev-parse", "--path-format=absolute", "--git-path", "objects")).strip()
+            _git(["init", "--quiet", "--bare", "--template=", directory], self.tick)
+            Path(directory, "objects/info/alternates").write_bytes(os.fsencode(stored))
+            packing = ["pack-objects", "--quiet", "--window=0", "--compression=1", f"{directory}/pack"]
+            _git([f"--git-dir={directory}", *packing], self.tick, objects)
+            return {file.name: file.read_bytes() for file in Path(directory).glob("pack-*")}
+
+    def git(self, *arguments: str) -> bytes:
+        """Run git in the clone, and return its output."""
+        return _git([f"--git-dir={self.git_directory}", "--no-replace-objects", *arguments], self.tick)
+
+
+def open_clone(repository: str, tick: Tick = lambda: None) -> Clone:
+    """The clone of ``owner/name``, which is made if there is none.
+
+    Raises:
+        DependencyError: it can't be cloned, or ``HALO_FORGE_REPOS`` is set and lacks it.
+    """
+    if local := os.environ.get(VARIABLE):
+        return Clone(repository, _local_git_directory(Path(local).expanduser().absolute(), repository), True, tick)
+    path = _entry(repository)
+
+    def fill(directory: Path) -> None:
+        try:
+            _git(["clone", "--quiet", "--bare", f"{_HOST}/{repository}", str(directory)], tick)
+        except DependencyError as error:
+            advice = f"try again with a network, or set {VARIABLE} to a directory that has {repository}"
+            raise DependencyError(f"{repository} can't be cloned ({error}); {advice}") from None
+
+    cache.ensure(path, fill, tick)
+    cache.hold(path)
+    return Clone(repository, path, False, tick)
+
+
+def needs_cloning(repository: str) -> bool:
+    """Whether `open_clone` would download the repository."""
+    return not os.environ.get(VARIABLE) and not cache.is_complete(_entry(repository))
+
+
+def _entry(repository: str) -> Path:
+    return cache.entry(f"clone-{repository.replace('/', '__')}", repository)
+
+
+def _local_git_directory(parent: Path, repository: str) -> Path:
+    for candidate in (parent / repository / ".git", parent / repository, parent / f"{repository}.git"):
+        if (candidate / "objects").is_dir() or (candidate.name == ".git" and candidate.is_file()):
+            return candidate
+    raise DependencyError(f"{VARIABLE} has no clone of {repository}; put one at {parent / repository}")
+
+
+def _git(arguments: Sequence[str], tick: Tick, stdin: bytes = b"") -> bytes:
+    if shutil.which("git") is None:
+        raise ToolchainError("SWE-bench's instances need git; install it (apt install git)")
+    env = {name: value for name, value in os.environ.items() if name not in _REDIRECTING}
+    env |= {"GIT_TERMINAL_PROMPT": "0", "LC_ALL": "C"}
+    done: subprocess.CompletedProcess[bytes] = run_child(["git", *arguments], tick, stdin=stdin, env=env)
+    if done.returncode != 0:
+        errors = [line for line in done.stderr.splitlines() if line.startswith(b"fatal: ")]
+        raise DependencyError(f"git: {last_line(errors[0] if errors else done.stderr).removeprefix('fatal: ')}")
+    return done.stdout

@@ -1,0 +1,145 @@
+"""The Python environments of instances. Each is built once from its pins, and is read-only in the sandbox.
+
+An instance is installed into a small virtual environment on top of it, its *layer*, which lives beside its tree.
+"""
+
+from __future__ import annotations
+
+import importlib.util
+import json
+import os
+import sys
+import tempfile
+from dataclasses import asdict, dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+
+from halo_forge._util.child import python_module, run_child
+from halo_forge.dependencies.store import DependencyError, short_digest
+from halo_forge.errors import ToolchainError, last_line, pip_install
+from halo_forge.tasks.swe_bench import cache
+from halo_forge.tasks.swe_bench.clones import Tick
+from halo_forge.tasks.swe_bench.recipes import Pins, own_package, package_name
+
+LAYER_VARIABLE = "SWE_LAYER"
+NAME_PREFIX = "environment "
+LEFT_OUT_FILE = "left-out.json"
+_FORMAT = 1  # increase it when `build` makes something else of the same pins
+_FROZEN = datetime(2025, 4, 1, tzinfo=UTC)  # SWE-bench's last images were built in March 2025
+_ONLY_MAIN_INDEX = {"PIP_EXTRA_INDEX_URL": " ", "PIP_FIND_LINKS": " "}  # pip applies no cut-off to local files
+# For the estimate before a build. Measured: Verified's environments of django, sphinx, sympy and xarray.
+_BASE_BYTES, _BYTES_PER_PACKAGE = 20e6, 3e6
+_BASE_S, _S_PER_PACKAGE = 10.0, 0.4
+
+
+@dataclass(frozen=True, slots=True)
+class Environment:
+    """The environment for some pins, whether it is built or not."""
+
+    pins: Pins
+
+    @property
+    def directory(self) -> Path:
+        return cache.entry(f"environment-python{self.minor_version}", (_FORMAT, self.pins))
+
+    @property
+    def minor_version(self) -> str:
+        """Python's version, such as ``3.9``."""
+        return ".".join(self.pins.python.split(".")[:2])
+
+    @property
+    def python(self) -> Path:
+        return self.directory / "bin/python"
+
+    @property
+    def site_packages(self) -> Path:
+        return self.directory / f"lib/python{self.minor_version}/site-packages"
+
+    @property
+    def wheels(self) -> Path:
+        """The directory of the wheels that installing a repository needs beyond the pins, such as its build backend."""
+        return self.directory / "wheels"
+
+    @property
+    def packages(self) -> int:
+        """The number of pinned packages."""
+        return len(self.pins.conda) + len(self.pins.libraries) + len(self.pins.pip)
+
+    @property
+    def name(self) -> str:
+        """Its key in a run's ``tools``."""
+        return f"{NAME_PREFIX}{short_digest(self.pins)}"
+
+    @property
+    def version(self) -> str:
+        """Its value in a run's ``tools``."""
+        return f"python {self.pins.python}, {self.packages} pins, build {_FORMAT}"
+
+    @property
+    def cut_off(self) -> datetime | None:
+        """Packages that are not pinned must be older than this, so that a new release changes no verdict."""
+        return _FROZEN if self.pins.is_trusted else None
+
+    @property
+    def is_built(self) -> bool:
+        return cache.is_complete(self.directory)
+
+    def estimate(self) -> tuple[float, float]:
+        """The bytes and the seconds that building takes, roughly."""
+        return _BASE_BYTES + _BYTES_PER_PACKAGE * self.packages, _BASE_S + _S_PER_PACKAGE * self.packages
+
+    def build(self, tick: Tick) -> None:
+        """Build the environment unless it is built, and keep it in the cache while this process runs.
+
+        Raises:
+            DependencyError: its packages can't be had.
+            UserError: the cache can't be written, or the extra ``swe-bench`` is not installed.
+        """
+        cache.ensure(self.directory, lambda directory: self._fill(directory, tick), tick)
+        cache.hold(self.directory)
+
+    def left_out(self) -> list[str]:
+        """The pinned Python packages that could not be installed."""
+        names: list[str] = json.loads((self.directory / LEFT_OUT_FILE).read_bytes())
+        return names
+
+    def fetch_wheels(self, requirement: str, repository: str, tick: Tick) -> None:
+        """Download a package and what it needs into `wheels`, in the pinned versions if possible. No code of it runs.
+
+        A release of `repository` itself is never downloaded, because it may have the fix.
+
+        Raises:
+            DependencyError: there are no such wheels.
+        """
+        pins = {package_name(name): version for name, version in (*self.pins.conda, *self.pins.pip)}
+        dated = [] if self.cut_off is None else [f"--uploaded-prior-to={self.cut_off.isoformat()}"]
+        with tempfile.TemporaryDirectory(dir=self.directory) as directory:
+            constraints = Path(directory, "constraints.txt")
+            download = [sys.executable, "-P", "-m", "pip", "--disable-pip-version-check", "download"]
+            download += ["--only-binary=:all:", f"--python-version={self.pins.python}", f"--dest={directory}"]
+            for versions, options in ((pins, dated), ({}, dated), ({}, [])):  # the last is for mirrors without dates
+                lines = (f"{name}=={version}\n" for name, version in {**versions, own_package(repository): "0"}.items())
+                constraints.write_text("".join(lines))
+                env = {**os.environ, **(_ONLY_MAIN_INDEX if options else {})}
+                done = run_child([*download, *options, f"--constraint={constraints}", "--", requirement], tick, env=env)
+                if done.returncode == 0:
+                    break
+            else:
+                raise DependencyError(f"{requirement} can't be downloaded ({last_line(done.stderr)})")
+            for wheel in Path(directory).glob("*.whl"):
+                wheel.chmod(0o644)
+                os.replace(wheel, self.wheels / wheel.name)  # so that no other process finds half of it
+
+    def _fill(self, directory: Path, tick: Tick) -> None:
+        require_rattler()
+        # A child, because a kill of halo-forge has to end pip too, and because rattler can't be interrupted.
+        command = python_module("halo_forge.tasks.swe_bench.build", str(directory))
+        done = run_child(command, tick, stdin=json.dumps(asdict(self.pins)).encode())
+        if done.returncode != 0:
+            raise DependencyError(f"the environment ({self.version}) can't be built: {last_line(done.stderr)[:300]}")
+
+
+def require_rattler() -> None:
+    """Raise `ToolchainError` if the package that builds environments is not installed."""
+    if importlib.util.find_spec("rattler") is None:
+        raise ToolchainError(f"building environments needs py-rattler; run: {pip_install('halo-forge[swe-bench]')}")

@@ -1,0 +1,147 @@
+"""Reads the output of an instance's tests, and decides by the official rules which expected tests have passed.
+
+The records name their tests as SWE-bench's own parsers did, with their quirks: some cut a name at its first space. So
+each reader has to spell names as its namesake does.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
+
+from halo_forge.project import Instance
+from halo_forge.tasks.project.reports import Status, TestResult
+
+Reader = Callable[[list[str]], Iterator[tuple[str, Status]]]
+
+_PYTEST = {
+    "PASSED": Status.PASSED,
+    "XFAIL": Status.PASSED,
+    "SKIPPED": Status.SKIPPED,
+    "FAILED": Status.FAILED,
+    "ERROR": Status.FAILED,
+}
+_COLOURS = re.compile(r"\[\d{1,3}m|[\x01-\x1f]")
+_SKIP_COUNT = re.compile(r"SKIPPED \[\d+\]( |$)")
+_UNITTEST = {"ok": Status.PASSED, "OK": Status.PASSED, "FAIL": Status.FAILED, "ERROR": Status.FAILED}
+_SYMPY = {"ok": Status.PASSED, "F": Status.FAILED, "E": Status.FAILED}
+_DOTS = " ... "
+
+
+def _pytest_summary(lines: list[str], spelt: Callable[[str], str] = str) -> Iterator[tuple[str, Status]]:
+    """Lines of ``pytest -rA`` such as ``PASSED a.py::test_b``. A name ends at its first space."""
+    for line in lines:
+        words = line.split(maxsplit=2)
+        if len(words) > 1 and words[0] in _PYTEST and line.startswith(words[0]) and not _SKIP_COUNT.match(line):
+            yield spelt(words[1]), _PYTEST[words[0]]
+
+
+def _without_directories(name: str) -> str:
+    """The name with only the last part of a parameter that is an absolute path."""
+    test, _, rest = name.partition("[")
+    parameter, bracket, _ = rest.rpartition("]")
+    if not bracket:
+        return name
+    if parameter.startswith("/") and not parameter.startswith("//") and "*" not in parameter:
+        parameter = "/" + parameter.rpartition("/")[2]
+    return f"{test}[{parameter}]"
+
+
+def _with_button_numbers(name: str) -> str:
+    return name.replace("MouseButton.LEFT", "1").replace("MouseButton.RIGHT", "3")
+
+
+def _pytest_whole_names(lines: list[str]) -> Iterator[tuple[str, Status]]:
+    """The same lines with whole names and colours, and those of an old ``pytest -v``, which end with the status."""
+    for coloured in lines:
+        line = _COLOURS.sub("", coloured)
+        words = (line.partition(" - ")[0] if line.startswith("FAILED") else line).split()
+        if len(words) < 2 or _SKIP_COUNT.match(line):
+            continue
+        if words[0] in _PYTEST and line.startswith(words[0]):
+            yield " ".join(words[1:]), _PYTEST[words[0]]
+        elif words[-1] in _PYTEST:
+            yield " ".join(words[:-1]), _PYTEST[words[-1]]
+
+
+def _pytest_verbose(lines: list[str]) -> Iterator[tuple[str, Status]]:
+    """The summary, and lines such as ``a.py::test_b PASSED [ 50%]``."""
+    for line in lines:
+        words = line.split(maxsplit=2)
+        if words[1:2] == ["PASSED"] and len(words) > 2:
+            yield words[0], Status.PASSED
+        elif words[:1] in (["PASSED"], ["FAILED"]):
+            yield from _pytest_summary([line])
+
+
+def _unittest(lines: list[str]) -> Iterator[tuple[str, Status]]:
+    """Lines such as ``test_a (module.Class) ... ok``. What a test prints moves its ``ok`` to a later line."""
+    started = None
+    for line in map(str.strip, lines):
+        if _DOTS in line:
+            started = line.partition(_DOTS)[0]
+            name, _, status = line.rpartition(_DOTS)
+            if status.strip() in _UNITTEST:
+                yield name, _UNITTEST[status.strip()]
+            if f"{_DOTS}skipped" in line:
+                yield line.partition(f"{_DOTS}skipped")[0], Status.SKIPPED
+        if line.startswith(("FAIL: ", "ERROR: ")) and len(words := line.split()) > 1:
+            yield words[1], Status.FAILED
+        if line.startswith("ok") and started is not None:
+            yield started, Status.PASSED
+
+
+def _sympy(lines: list[str]) -> Iterator[tuple[str, Status]]:
+    """Lines such as ``test_a ok``."""
+    for words in map(str.split, lines):
+        if len(words) > 1 and words[0].startswith("test_") and words[-1] in _SYMPY:
+            yield words[0], _SYMPY[words[-1]]
+
+
+READERS: Mapping[str, Reader] = {  # by a record's `log_parser`, without "parse_log_"
+    **dict.fromkeys(
+        ("pytest", "astroid", "flask", "marshmallow", "pvlib", "pyvista", "sqlfluff", "xarray"), _pytest_summary
+    ),
+    **dict.fromkeys(
+        ("pytest_options", "pydicom", "pylint", "requests"), partial(_pytest_summary, spelt=_without_directories)
+    ),
+    **dict.fromkeys(("pytest_v2", "astropy", "scikit", "sphinx"), _pytest_whole_names),
+    "matplotlib": partial(_pytest_summary, spelt=_with_button_numbers),
+    "seaborn": _pytest_verbose,
+    "django": _unittest,
+    "sympy": _sympy,
+}
+
+
+def reader_of(instance: Instance) -> Reader | None:
+    """The reader for an instance; ``None`` if its record names an unknown one."""
+    if instance.log_parser:
+        return READERS.get(instance.log_parser.removeprefix("parse_log_"))
+    # Older records name none. SWE-bench called each parser after its repository.
+    return READERS.get(instance.repository.partition("/")[2].partition("-")[0], _pytest_summary)
+
+
+def read_log(instance: Instance, log: str) -> dict[str, Status]:
+    """The status of each test in the log. The last line about a test counts."""
+    reader = reader_of(instance)
+    assert reader is not None
+    return dict(reader(re.split(r"\r\n|[\r\n]", log)))
+
+
+def not_passed(instance: Instance, statuses: Mapping[str, Status]) -> list[TestResult]:
+    """The expected tests that keep an instance from being resolved. A test that passed before may be skipped."""
+    allowed: list[tuple[str, tuple[Status, ...]]] = [(name, (Status.PASSED,)) for name in instance.fail_to_pass]
+    allowed += [(name, (Status.PASSED, Status.SKIPPED)) for name in instance.pass_to_pass]
+    return [TestResult(name, status) for name, good in allowed if (status := _status(name, statuses)) not in good]
+
+
+def _status(name: str, statuses: Mapping[str, Status]) -> Status:
+    if name in statuses:
+        return statuses[name]
+    if name.count("[") > name.count("]"):  # the record has only the beginning of this name
+        found = [status for whole, status in statuses.items() if whole.startswith(name)]
+        if len({status is Status.PASSED for status in found}) == 1:
+            return found[0]
+        return Status.FAILED if found else Status.MISSING
+    return Status.MISSING

@@ -1,0 +1,141 @@
+"""Turns a prediction into changed files by the official rules, and finds those that belong to the tests.
+
+git runs in the sandbox, apart from the tests. So halo-forge sees what a patch really changes, however it is written,
+before it decides which changes to leave out.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from pathlib import PurePosixPath
+
+from halo_forge.answers.edits.changes import BadEdit
+from halo_forge.answers.extract.blocks import find_fences
+from halo_forge.errors import JudgeError, last_line
+from halo_forge.project import Instance
+from halo_forge.sandbox.workspace import File
+from halo_forge.tasks.patches import MAX_PATCH_BYTES, Changes
+from halo_forge.tasks.project import own_tests
+from halo_forge.tasks.project.command import encoded
+from halo_forge.tasks.swe_bench import script
+from halo_forge.tasks.swe_bench.checkout import ENTER, GIT, LIMITS, Tools, read_archive
+from halo_forge.types import Sample, SampleForm
+
+_LIMITS = replace(LIMITS, cpu_s=120, file_mb=256, output_bytes=4 * 1024**2)
+_NOT_APPLIED = 65  # an exit status
+_DIFF_START = re.compile(r"^(?:diff --git |--- \S.*\n\+\+\+ )", re.M)
+# The first attempt needs no tree. The others are the official ones, in their order.
+_APPLY = f"""
+result=$1 patch=$TMPDIR/patch
+{ENTER}
+tar -xof "$TMPDIR/{GIT}" && git read-tree HEAD && git config core.protectNTFS false || exit
+clean() {{ git checkout --quiet -- .; git clean --quiet -fd; true; }}
+if ! git apply --cached "$patch"; then
+    command -v patch >/dev/null || {{ echo 'the program patch is not installed' >&2; exit 1; }}
+    git reset --quiet --hard || exit
+    {{
+        git apply "$patch" ||
+            git apply --3way "$patch" ||
+            {{ clean && git apply --reject "$patch"; }} ||
+            {{ clean && patch --batch --forward --fuzz=5 --no-backup-if-mismatch -p1 -i "$patch"; }} ||
+            git apply --check --reverse "$patch"
+    }} &>/dev/null </dev/null || exit {_NOT_APPLIED}
+    git add --all --force || exit {_NOT_APPLIED}
+fi
+changed() {{ git diff --cached --name-only --no-renames --ignore-submodules -z "$@"; }}
+mkdir -p ../out/new ../out/old && changed --diff-filter=D >../out/deleted || exit
+changed --diff-filter=DMT >../before || exit
+changed --diff-filter=d | git checkout-index -z --stdin --prefix=../out/new/ || exit {_NOT_APPLIED}
+git read-tree HEAD && git checkout-index -z --stdin --prefix=../out/old/ <../before || exit {_NOT_APPLIED}
+tar -C ../out -cf - deleted new old >>"$result"
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Applied:
+    """What a patch does to a commit.
+
+    Attributes:
+        before: the earlier content of the files that were there.
+    """
+
+    changes: Changes
+    before: Mapping[str, bytes]
+
+
+def patch_in(sample: Sample) -> str:
+    """The patch of a sample. For a chat answer, that is its first diff; empty if it has none."""
+    if sample.form is SampleForm.PATCH:
+        return sample.text
+    if (start := _DIFF_START.search(sample.text)) is None:
+        return ""
+    patch = sample.text[start.start() :]
+    # A fence that belongs to the diff has a mark in its first column.
+    ends = (fence.start() for fence in find_fences(patch) if patch[fence.start()] in "`~")
+    return patch[: next(ends, None)].removesuffix("\n") + "\n"
+
+
+def apply(patch: str, git: bytes, tools: Tools) -> Applied:
+    """Apply a patch to the commit in the archive `git`.
+
+    Raises:
+        BadEdit: it can't be applied.
+    """
+    content = encoded(patch)
+    if len(content) > MAX_PATCH_BYTES:
+        raise BadEdit(f"the patch has more than {MAX_PATCH_BYTES // 1024**2} MB")
+    execution = tools.run(_APPLY, files={GIT: git, "patch": content}, limits=_LIMITS)
+    if execution.exit_code == _NOT_APPLIED or execution.killed_by is not None:
+        raise BadEdit(f"the patch can't be applied\n{execution.stderr.decode(errors='replace')}")
+    if execution.exit_code != 0:
+        raise JudgeError(f"the commit could not be unpacked: {last_line(execution.stderr)}")
+    members = read_archive(execution.result)
+    changes: dict[str, File | None] = dict.fromkeys(map(os.fsdecode, members["deleted"][1].split(b"\0")[:-1]))
+    before = {}
+    for name, (member, data) in members.items():
+        side, _, path = name.partition("/")
+        if side == "old":
+            before[path] = data
+        elif side == "new":
+            changes[path] = File(link=member.linkname) if member.issym() else File(data, bool(member.mode & 0o100))
+    return Applied(changes, before)
+
+
+def belonging_to_tests(instance: Instance, test_script: str, applied: Applied) -> list[str]:
+    """The changed paths that are files of the tests, or that steer their runner. Those that gold changes are not."""
+    of_gold = script.patched_paths([instance.gold])
+    patched = script.patched_paths([instance.test_patch, test_script])
+    command = script.test_command(test_script)
+    words = {word.removeprefix("./") for word in re.findall(r"[\w./-]+", command)}
+    programs = script.programs_of(command)
+    # A runner finds modules such as its settings in its own directory.
+    directories = {PurePosixPath(program).parent for program in programs if "/" in program}
+    of_runner = programs | {f"{directory}/{word}.py" for directory in directories for word in words}
+    of_runner |= {f"{module.replace('.', '/')}.py" for module in re.findall(r" -p ?([\w.]+)", command)}  # plug-ins
+    with_tests = {name.partition("::")[0] for name in (*instance.fail_to_pass, *instance.pass_to_pass) if "::" in name}
+    of_tests = patched | of_runner | (with_tests if of_gold else set())
+    named = of_tests | words | with_tests
+    parents = {str(parent) for path in named for parent in PurePosixPath(path).parents}
+
+    def belongs(path: str, file: File | None) -> bool:
+        # A file or link in place of a directory of tests, or the reverse, would keep the test patch from applying.
+        is_below_a_test = any(str(parent) in patched for parent in PurePosixPath(path).parents)
+        if path in of_tests or (file is not None and path in parents) or is_below_a_test:
+            return True
+        before = _text(applied.before.get(path, b""))
+        # A command may also name the code under test, for its doctests or to measure its coverage.
+        is_source = path.endswith(".py") and not own_tests.looks_like_tests(path, before)
+        if path in named and not is_source:
+            return True
+        if file is not None and file.link is not None:
+            return own_tests.steers_runner(path, before, "addopts")  # its target may have any setting
+        return own_tests.steers_runner(path, before, "" if file is None else _text(file.content))
+
+    return [path for path, file in applied.changes.items() if path not in of_gold and belongs(path, file)]
+
+
+def _text(content: bytes) -> str:
+    return content.decode(errors="replace")

@@ -1,0 +1,183 @@
+"""Finds the packages and commands of an instance: in its record, or else in SWE-bench's own repository.
+
+That repository is read at fixed commits, whose hashes git checks.
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+import yaml
+
+from halo_forge.dependencies.store import DependencyError
+from halo_forge.errors import first_line, quote
+from halo_forge.project import Instance
+from halo_forge.tasks.swe_bench.clones import Clone, open_clone
+
+OFFICIAL_REPOSITORY = "SWE-bench/SWE-bench"
+RECORDS_COMMIT = "52b72b35d5b416fa50afe338ba60d59de07c7879"  # the last correction of the data sets that it has
+_RECIPES_COMMIT = "726c5461e2ef52d83cf1ea2107870a8bb3328d57"  # version 4.1.0; version 5 has no install commands
+_SPECS = "swebench/harness/constants/python.py"
+_LOCKS = "swebench/resources/swebench-og"
+_NAME = r"[A-Za-z0-9_][\w.-]*"
+_CONDA_PIN = re.compile(rf"(?P<name>{_NAME})==?(?P<version>[\w.!+]+)(?:=(?P<build>\S+))?", re.ASCII)
+_PIP_PIN = re.compile(rf"(?P<name>{_NAME})==(?P<version>[\w.!+]+)", re.ASCII)
+_INSTALL = re.compile(r"^(?:python3? -m )?pip3? install (?:.* )?[\"']?\.(?:\[.*\])?[\"']?(?: .*)?$", re.M)
+_OWN_ENVIRONMENT = "judge it in an environment of yours with --python ENV"
+
+Pin = tuple[str, str]
+"""The name of a package, and its version."""
+
+
+@dataclass(frozen=True, slots=True)
+class Pins:
+    """The packages of an environment. Instances with equal pins share one.
+
+    Attributes:
+        conda: Python packages that came from a conda channel. PyPI supplies those that conda-forge lacks.
+        libraries: conda's other packages. They get these versions as far as conda-forge has them.
+        is_trusted: whether they are SWE-bench's own. Only then may pip build a package, which runs its code.
+    """
+
+    python: str
+    conda: tuple[Pin, ...] = ()
+    libraries: tuple[Pin, ...] = ()
+    pip: tuple[Pin, ...] = ()
+    is_trusted: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Recipe:
+    """How an instance is installed and tested.
+
+    Attributes:
+        pins: ``None`` if the user's environment is used.
+        pre_install: shell commands that run before `install`, and whose failure is ignored.
+        test_command: for a record without a script; it is followed by the test files.
+        before_tests: shell commands that run before `test_command`.
+    """
+
+    pins: Pins | None = None
+    pre_install: tuple[str, ...] = ()
+    install: str | None = None
+    test_command: str | None = None
+    before_tests: tuple[str, ...] = ()
+
+
+def recipe_of(instance: Instance, *, has_environment: bool) -> Recipe:
+    """The recipe of an instance.
+
+    Args:
+        has_environment: whether the user has named an environment. A record with a script then needs nothing else.
+
+    Raises:
+        DependencyError: neither the record nor SWE-bench's files say enough.
+    """
+    if instance.script is not None and has_environment:
+        return Recipe()
+    if instance.script is not None and instance.environment is not None:
+        install = _INSTALL.search(instance.script)
+        return Recipe(read_pins(instance.environment, instance.repository), install=install and install[0])
+    spec = _specs().get(instance.repository, {}).get(instance.version)
+    if spec is None:
+        advice = _OWN_ENVIRONMENT if instance.script else f"add an 'eval_script' to its record, and {_OWN_ENVIRONMENT}"
+        known = f"{instance.repository} {instance.version}".strip()
+        raise DependencyError(f"SWE-bench's files do not say how to install {known}; {advice}")
+    recipe = Recipe(test_command=spec["test_cmd"], before_tests=tuple(spec.get("eval_commands", ())))
+    if has_environment:
+        return recipe
+    pins = _official_pins(instance, spec)
+    return replace(recipe, pins=pins, pre_install=tuple(spec.get("pre_install", ())), install=spec.get("install"))
+
+
+def read_pins(text: str, repository: str) -> Pins:
+    """The pins of an ``environment.yml``, without the repository's own package, which is installed from its tree."""
+    try:
+        entries = list(yaml.load(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))["dependencies"])
+        of_pip = [line for entry in entries if isinstance(entry, dict) for line in entry.get("pip") or ()]
+    except (yaml.YAMLError, TypeError, KeyError, RecursionError) as error:
+        raise DependencyError(f"not an environment.yml with 'dependencies' ({first_line(error)})") from None
+    own = own_package(repository)
+    of_conda = [_parsed(_CONDA_PIN, entry) for entry in entries if not isinstance(entry, dict)]
+    python = next((pin["version"] for pin in of_conda if pin["name"] == "python"), None)
+    if python is None:
+        raise DependencyError("the environment has no Python; add a line such as '- python=3.11'")
+    conda: list[Pin] = []
+    libraries: list[Pin] = []
+    for pin in of_conda:
+        if pin["name"] != "python" and package_name(pin["name"]) != own:
+            is_python_package = pin["build"] is None or "py" in pin["build"]
+            (conda if is_python_package else libraries).append((pin["name"], pin["version"]))
+    pip = [(pin["name"], pin["version"]) for pin in (_parsed(_PIP_PIN, line) for line in of_pip)]
+    return Pins(python, tuple(conda), tuple(libraries), tuple(pin for pin in pip if package_name(pin[0]) != own))
+
+
+def package_name(name: str) -> str:
+    """The name of a Python package, spelt as PyPI compares it."""
+    return re.sub(r"[-_.]+", "-", name).lower()
+
+
+def own_package(repository: str) -> str:
+    """The name under which a repository is most likely released."""
+    return package_name(repository.partition("/")[2])
+
+
+def _parsed(pattern: re.Pattern[str], entry: object) -> re.Match[str]:
+    if (found := pattern.fullmatch(str(entry))) is None:
+        raise DependencyError(f"{quote(str(entry))} is not pinned; write NAME==VERSION")
+    return found
+
+
+def _official_pins(instance: Instance, spec: Mapping[str, Any]) -> Pins:
+    """The pins of the instance's official image.
+
+    Only Verified has them. Any other instance takes those of the nearest one with the same Python, and from its own
+    recipe the packages that are pinned there.
+    """
+    folder, numbers = instance.repository.replace("/", "__"), _locked_instances(instance.repository)
+    name, _, digits = instance.name.rpartition("-")
+    number = int(digits) if digits.isdecimal() else 0
+    for nearest in sorted(numbers, key=lambda other: abs(other - number)):
+        pins = _lock(instance.repository, nearest)
+        if (name, number) == (folder, nearest):
+            return pins
+        if pins.python.startswith(f"{spec['python']}."):
+            stated = filter(None, map(_PIP_PIN.fullmatch, spec.get("pip_packages", ())))
+            pip = dict(pins.pip) | {package_name(pin["name"]): pin["version"] for pin in stated}
+            return replace(pins, pip=tuple(sorted(pip.items())))
+    raise DependencyError(f"SWE-bench's files have no pinned packages for {instance.name}; {_OWN_ENVIRONMENT}")
+
+
+@functools.cache
+def _lock(repository: str, number: int) -> Pins:
+    path = f"{_LOCKS}/{repository.replace('/', '__')}/{number}/environment.yml"
+    text = official_clone(_RECIPES_COMMIT).read(_RECIPES_COMMIT, path).decode()
+    return replace(read_pins(text, repository), is_trusted=True)
+
+
+@functools.cache
+def _locked_instances(repository: str) -> list[int]:
+    folder = f"{_LOCKS}/{repository.replace('/', '__')}/"
+    paths = official_clone(_RECIPES_COMMIT).git("ls-tree", "--name-only", _RECIPES_COMMIT, folder).decode().split()
+    return [int(path.removeprefix(folder)) for path in paths]
+
+
+@functools.cache
+def _specs() -> Mapping[str, Mapping[str, Mapping[str, Any]]]:
+    """SWE-bench's recipes, by repository and version. The pinned file only builds dictionaries, and imports nothing."""
+    names: dict[str, Any] = {}
+    exec(official_clone(_RECIPES_COMMIT).read(_RECIPES_COMMIT, _SPECS), names)
+    specs: Mapping[str, Mapping[str, Mapping[str, Any]]] = names["MAP_REPO_VERSION_TO_SPECS_PY"]
+    return specs
+
+
+@functools.cache
+def official_clone(commit: str) -> Clone:
+    """SWE-bench's own repository, with this commit."""
+    clone = open_clone(OFFICIAL_REPOSITORY)
+    clone.require(commit)
+    return clone

@@ -1,0 +1,136 @@
+"""Adapts an instance's test script, which was written for a docker image, to the sandbox. Nothing is run here.
+
+The adapted script writes the tests' output to descriptor 9, and their exit status to descriptor 8.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterable, Iterator
+from pathlib import PurePosixPath
+
+from halo_forge.project import Instance
+from halo_forge.tasks.swe_bench import logs
+from halo_forge.tasks.swe_bench.recipes import Recipe
+
+TREE = "/testbed"
+_START, _END = ">>>>> Start Test Output", ">>>>> End Test Output"
+_AT_START = "{ set +x; } 2>/dev/null; exec >&9 2>&9"
+_AT_END = 'printf "ended %s\\n" "$?" >&8; exit'
+_HERE_DOCUMENT = re.compile(r"(?<!<)<<-?\s*(['\"]?)(?P<end>[A-Za-z_]\w*)\1")
+_TREE_PATH = re.compile(rf"(?<![\w./-]){TREE}(?![\w.-])")
+_REAL_TREE = re.compile(rf"(?<![\w./-])/[\w./-]{{1,200}}?{TREE}(?![\w.-])")
+# Commands that set up the image. In the sandbox they could only fail, and without one they would change the machine.
+_FOR_THE_IMAGE = re.compile(
+    r"\s*(?:(?:source|\.) \S*conda\S*(?: \w+)?|conda [^&;|]*)\s*$|.*(?:locale[.-]gen|\bapt-get )"
+)
+_STUBS = "conda() { :; }"
+_FOR_THE_LOG = re.compile(r"git (?:status|show|-c core\.fileMode=false diff \w+)$")
+_LOCALE = re.compile(r"^(export (?:LANG|LC_\w+)=)\w+\.(?i:UTF-?8)$")
+_PATCHED_PATH = re.compile(r"^(?:--- a/|\+\+\+ b/|rename (?:from|to) |diff --git a/.* b/)([^\t\r\n]+)", re.M)
+_ASSIGNMENT = re.compile(r"\w+=")
+_INTERPRETER = re.compile(r"(?:^|/)(?:python[\d.]*|(?:ba)?sh|coverage|\$\{?PYTHON\}?)$")
+_NOT_TESTS = (".json", ".png", "csv", ".txt", ".md", ".jpg", ".jpeg", ".pkl", ".yml", ".yaml", ".toml")
+
+
+def script_of(instance: Instance, recipe: Recipe) -> str:
+    """The record's script. For an older record, one that does what the official harness did."""
+    if instance.script is not None:
+        return instance.script
+    end = "END_OF_TEST_PATCH"
+    lines = [*recipe.before_tests, recipe.install or ":", f"git apply -v - <<'{end}'\n{instance.test_patch}\n{end}"]
+    tests = " ".join([str(recipe.test_command), *map(shlex.quote, _test_arguments(instance, recipe))])
+    return "\n".join([*lines, f": '{_START}'", tests, f": '{_END}'"])
+
+
+def _test_arguments(instance: Instance, recipe: Recipe) -> list[str]:
+    paths = re.findall(r"^diff --git a/.* b/(.*)", instance.test_patch, re.M)
+    paths = [path for path in paths if not path.endswith(_NOT_TESTS)]
+    if logs.reader_of(instance) is not logs.READERS["django"]:
+        return paths
+    # A runner of unittest takes the names of modules, below its own directory.
+    directory = f"{PurePosixPath(str(recipe.test_command).split()[0]).parent}/"
+    return [path.removesuffix(".py").removeprefix(directory).replace("/", ".") for path in paths]
+
+
+def adapted(script: str, *, without: str | None = None) -> str:
+    """The script for the sandbox, where ``$TESTBED`` is the tree. Here-documents stay as they are.
+
+    Args:
+        without: a line to leave out.
+    """
+    has_markers = _START in script and _END in script
+    lines = [_STUBS, *([] if has_markers else [_AT_START])]
+    for line, is_command in _lines(script):
+        if not is_command:
+            lines.append(line)
+        elif has_markers and (_START in line or _END in line):
+            lines.append(_AT_START if _START in line else _AT_END)
+        elif line == without or _FOR_THE_LOG.match(line):
+            lines.append(":")
+        else:
+            lines.append(adapted_command(line))
+    return "\n".join([*lines, 'printf "ended 0\\n" >&8', ""])
+
+
+def adapted_command(line: str) -> str:
+    """One line of a script for the sandbox. Every locale becomes C.UTF-8, which all machines have."""
+    if _FOR_THE_IMAGE.match(line) and not line.endswith("\\"):
+        return ":"
+    line = _LOCALE.sub(r"\1C.UTF-8", line)
+    # A variable does not expand between single quotes, so they are closed around it.
+    return _TREE_PATH.sub(lambda found: "'${TESTBED}'" if _is_quoted(line[: found.start()]) else "${TESTBED}", line)
+
+
+def _is_quoted(before: str) -> bool:
+    """Whether this beginning of a line ends between single quotes."""
+    return re.sub(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*(?:"|$)""", "", before).count("'") == 1
+
+
+def with_official_paths(output: str) -> str:
+    """The output of a script with the path that the tree has in the official images. Some tests' names contain it."""
+    return _REAL_TREE.sub(TREE, output)
+
+
+def test_command(script: str) -> str:
+    """The lines of the script that run the tests."""
+    commands = "\n".join(line for line, is_command in _lines(script) if is_command)
+    if _START not in commands:
+        return commands
+    return "\n".join(commands.partition(_START)[2].partition(_END)[0].split("\n")[1:-1])
+
+
+def programs_of(commands: str) -> set[str]:
+    """The files that some commands start: each command's program, and the script that it gives to an interpreter."""
+    programs = set()
+    for command in re.split(r"[\n;|&()]+", commands.replace("\\\n", " ")):
+        words = [word.strip("'\"") for word in command.split() if not _ASSIGNMENT.match(word)]
+        programs.update(words[:1])
+        interpreter = next((at for at, word in enumerate(words) if _INTERPRETER.search(word)), len(words))
+        arguments = words[interpreter + 1 :]
+        for option, argument in zip(["", *arguments], arguments, strict=False):
+            if option == "-m" and argument != "coverage":
+                programs.add(f"{argument.replace('.', '/')}.py")
+                break
+            if "/" in argument or argument.endswith((".py", ".sh")):
+                programs.add(argument)
+                break
+    return {_TREE_PATH.sub(".", program).removeprefix("./") for program in programs}
+
+
+def patched_paths(patches: Iterable[str]) -> set[str]:
+    """The paths that some trusted patches change."""
+    return {path for patch in patches for path in _PATCHED_PATH.findall(patch)}
+
+
+def _lines(script: str) -> Iterator[tuple[str, bool]]:
+    """Each line, and whether it is a command and not a part of a here-document."""
+    end = None
+    for line in script.split("\n"):
+        if end is not None:
+            end = None if line.lstrip("\t") == end else end
+            yield line, False
+        else:
+            end = found["end"] if (found := _HERE_DOCUMENT.search(line)) else None
+            yield line, True

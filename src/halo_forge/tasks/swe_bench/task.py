@@ -1,0 +1,87 @@
+"""An instance as a task. The workspace has the installed commit at ``/testbed``, without its later history or tests."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from halo_forge.events import Listener
+from halo_forge.plan import Download
+from halo_forge.project import Instance
+from halo_forge.sandbox.base import WORKDIR
+from halo_forge.sandbox.workspace import Workspace
+from halo_forge.tasks.base import Kind, SetUp, TaskContext
+from halo_forge.tasks.patches import PatchRules, collect_patch
+from halo_forge.tasks.swe_bench import checkout
+from halo_forge.tasks.swe_bench.environments import LAYER_VARIABLE
+from halo_forge.tasks.swe_bench.script import TREE
+from halo_forge.tasks.swe_bench.set_up import missing_downloads, prepare_instances
+from halo_forge.tasks.swe_bench.verifier import InstanceVerifier
+from halo_forge.tasks.workspaces import existing, run_set_up, sandbox_failures
+from halo_forge.types import Answer, Problem, Sample, Verdict
+
+_SET_UP = f"""
+{checkout.UNPACK}
+rm -f "$TMPDIR"/{{{checkout.GIT},{checkout.FILES},{checkout.LAYER}}}
+git update-index -q --refresh
+git config gc.auto 0
+"""
+
+
+class InstanceTask:
+    """Implements `halo_forge.tasks.base.Task` and `halo_forge.tasks.base.NeedsSetUp`."""
+
+    def __init__(self, context: TaskContext) -> None:
+        self.verifier = InstanceVerifier(context.judge)
+        self._context = context.judge
+
+    def check(self, problem: Problem) -> None:
+        self.verifier.checked(_instance(problem))
+
+    def open(self, problem: Problem, path: str) -> Workspace:
+        prepared, _ = self.verifier.checked(_instance(problem))
+        tools = prepared.tools
+        env = {**tools.env, "PATH": f"{WORKDIR}/env/bin:{tools.env['PATH']}", LAYER_VARIABLE: f"{WORKDIR}/env"}
+        if tools.environment is None:
+            env["PYTHONPATH"] = f"{TREE}:{TREE}/src"
+        archives = prepared.archives(with_bytecode=False)  # its gaps would show which files the gold patch changes
+        with sandbox_failures():
+            workspace = Workspace(
+                {f"{WORKDIR}/{name}": content for name, content in archives.items()},
+                path=TREE,
+                env=env,
+                read_only=existing(tools.read_only),
+                hidden=tools.hidden,
+                sandbox=self._context.sandbox,
+                memory_mb=checkout.LIMITS.memory_mb,
+                disk_mb=checkout.LIMITS.tmp_mb,
+                processes=checkout.LIMITS.processes,
+            )
+        run_set_up(workspace, _SET_UP, "the tree could not be made")
+        return workspace
+
+    def answer(self, problem: Problem, workspace: Workspace) -> Answer:
+        prepared, _ = self.verifier.checked(_instance(problem))
+        return collect_patch(self._context, workspace, PatchRules(lambda is_wanted: prepared.git()))
+
+    def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        return self.verifier.verify(_instance(problem), sample)
+
+    def set_up(
+        self, problems: Sequence[Problem], listener: Listener, *, workers: int, builds: bool, dry_run: bool
+    ) -> SetUp:
+        instances = [_instance(problem) for problem in problems]
+        return prepare_instances(instances, self.verifier, listener, workers=workers, builds=builds, dry_run=dry_run)
+
+    def downloads(self, problems: Sequence[Problem], workers: int) -> list[Download]:
+        return missing_downloads([_instance(problem) for problem in problems], self.verifier, workers)
+
+    def ignore_stored_checks(self) -> None:
+        self.verifier.ignore_stored_checks()
+
+
+def _instance(problem: Problem) -> Instance:
+    assert problem.instance is not None
+    return problem.instance
+
+
+KIND = Kind(lambda problem: problem.instance is not None, lambda problem: problem.prompt, InstanceTask)

@@ -1,0 +1,344 @@
+"""Judges a patch for an instance of SWE-bench, after checking that the instance can be trusted on this machine.
+
+An instance is trusted if its gold patch is resolved here, and the empty patch is not. Both run once, when the instance
+is installed, and the cache keeps the outcome.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import threading
+from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path, PurePosixPath
+
+from halo_forge import __version__
+from halo_forge.answers.edits.changes import BadEdit
+from halo_forge.dependencies.store import DependencyError
+from halo_forge.errors import Cancelled, JudgeError, UserError, last_line, pluralise, quote
+from halo_forge.project import Instance
+from halo_forge.sandbox.base import ResourceLimits
+from halo_forge.sandbox.environment import speedups_enabled
+from halo_forge.tasks.patches import Changes, change_files
+from halo_forge.tasks.project import messages
+from halo_forge.tasks.project.reports import Status, TestResult
+from halo_forge.tasks.swe_bench import cache, checkout, logs, predictions, script
+from halo_forge.tasks.swe_bench.checkout import GIT, Tools
+from halo_forge.tasks.swe_bench.clones import Clone, open_clone
+from halo_forge.tasks.swe_bench.environments import Environment
+from halo_forge.tasks.swe_bench.recipes import Recipe, recipe_of
+from halo_forge.types import Execution, Outcome, Sample, Verdict
+from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
+
+_FORMAT = 2  # increase it when the stored archives or the check change
+_EMPTY = "the patch is empty"
+_CHECK = "check.json"
+_TIME_FACTOR, _SPARE_S = 10, 55.0  # an answer's CPU time: this multiple of gold's, plus these seconds and --time-limit
+_SHOWN_OUTPUT = 1500  # characters from the end of the log
+_INERT = (".py", ".pyi", ".txt", ".rst", ".md", ".html")  # an editable installation sees changes to these by itself
+_SAYS_PASSED = re.compile(r"\b[1-9]\d* passed\b|^OK\b", re.M)  # in the last line of pytest or unittest
+_TEST = f"""
+exec 8>>"$1"
+keeps_bytecode=$2
+{checkout.ENTER}
+{checkout.UNPACK}
+echo unpacked >&8
+xargs -0r rm -f -- <"$TMPDIR/deleted" || exit
+tar -xof "$TMPDIR/changes.tar" --recursive-unlink --unlink-first --warning=no-timestamp || exit
+echo changed >&8
+bash "$TMPDIR/eval.sh" 9>&1 >&2 </dev/null
+[ -n "$keeps_bytecode" ] && cd .. && find testbed -path '*/__pycache__/*.pyc' -print0 | tar --null -T - -cf - >&8
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Prepared:
+    """An instance with everything that runs it.
+
+    Attributes:
+        directory: where its archives are stored.
+    """
+
+    instance: Instance
+    recipe: Recipe
+    tools: Tools
+    directory: Path
+
+    @property
+    def script(self) -> str:
+        return script.script_of(self.instance, self.recipe)
+
+    def git(self) -> bytes:
+        """The archive of the commit's git directory."""
+        return (self.directory / GIT).read_bytes()
+
+    def archives(self, *, with_bytecode: bool = True) -> dict[str, bytes]:
+        """The files that `checkout.UNPACK` needs."""
+        return checkout.stored_archives(self.directory, with_bytecode=with_bytecode)
+
+
+@dataclass(frozen=True, slots=True)
+class _Run:
+    """One run of an instance's script.
+
+    Attributes:
+        status: the exit status of the test command; ``None`` if it did not end.
+        bytecode: a tar archive, if it was asked for.
+    """
+
+    execution: Execution
+    limits: ResourceLimits
+    log: str
+    statuses: dict[str, Status]
+    failed: list[TestResult]
+    status: int | None
+    bytecode: bytes
+
+
+class InstanceVerifier:
+    """Judges instances. Safe to use from several threads at once."""
+
+    def __init__(self, context: JudgeContext) -> None:
+        self._context = context
+        self._locks = defaultdict[object, threading.Lock](threading.Lock)
+        self._failed: dict[object, str] = {}  # so that a slow failure is not repeated for each sample
+        self._given: dict[str, Tools] = {}  # those of --python, by repository
+        self._checked_again: set[Instance] | None = None
+
+    def verify(self, instance: Instance, sample: Sample) -> Verdict:
+        """Apply the sample's patch to a fresh tree, run the tests, and return the verdict."""
+        prepared, gold_s = self.checked(instance)
+        builder = VerdictBuilder(sample)
+        if not (patch := predictions.patch_in(sample)).strip():
+            return builder.build(Outcome.NO_CODE, compiled=False, detail=_EMPTY, errors=_EMPTY)
+        usual = self._context.limits
+        cpu_s = min(checkout.OFFICIAL_TIMEOUT_S, round(_TIME_FACTOR * gold_s) + _SPARE_S) + usual.cpu_s
+        try:
+            applied = predictions.apply(patch, prepared.git(), prepared.tools)
+            ignored = predictions.belonging_to_tests(instance, prepared.script, applied)
+            changes = {path: file for path, file in applied.changes.items() if path not in ignored}
+            run = _test(prepared, changes, checkout.with_cpu(cpu_s, usual.memory_mb))
+        except BadEdit as error:
+            return builder.build(Outcome.BAD_EDIT, compiled=False, detail=str(error), errors=str(error))
+        verdict = _verdict(instance, run, builder)
+        if not ignored:
+            return verdict
+        note = shorten(f"changes to the tests and their configuration were left out: {', '.join(ignored)}")
+        return replace(verdict, detail=f"{verdict.detail}\n{note}".strip())
+
+    def tick(self) -> None:
+        """Raise `Cancelled` if the judge was cancelled. Slow work outside the sandbox calls it."""
+        if self._context.cancel is not None and self._context.cancel.is_set():
+            raise Cancelled("stopped")
+
+    def recipe(self, instance: Instance) -> Recipe:
+        """How an instance is installed and tested.
+
+        Raises:
+            DependencyError: that is not known.
+        """
+        if logs.reader_of(instance) is None:
+            known = ", ".join(f"parse_log_{name}" for name in ("pytest", "django", "sympy"))
+            raise DependencyError(f"there is no reader for the log format {quote(instance.log_parser)}; try {known}")
+        return recipe_of(instance, has_environment=self._context.python is not None)
+
+    def clone(self, instance: Instance) -> Clone:
+        """The clone of an instance's repository, with its commit.
+
+        Raises:
+            DependencyError: one of the two can't be had.
+        """
+        with self._once(instance.repository):
+            clone = open_clone(instance.repository, self.tick)
+        clone.require(instance.commit)
+        return clone
+
+    def has_failed(self, repository: str) -> bool:
+        """Whether cloning a repository has failed."""
+        return repository in self._failed
+
+    def build(self, environment: Environment) -> None:
+        """Build an environment, unless it is built or has failed before."""
+        with self._once(environment):
+            environment.build(self.tick)
+
+    def ignore_stored_checks(self) -> None:
+        """From now on, install and check each instance again at its first use."""
+        self._checked_again = set()
+
+    def checked(self, instance: Instance) -> tuple[Prepared, float]:
+        """An instance that is installed and can be trusted, and the CPU time of its tests with the gold patch.
+
+        Raises:
+            JudgeError: it can't be installed, its gold patch fails, or the empty patch passes.
+        """
+        try:
+            with self._once(instance):
+                prepared, again = self._prepared(instance), self._checked_again
+                fresh = again is not None and instance not in again
+                cache.ensure(prepared.directory, partial(self._install_and_check, prepared), self.tick, fresh=fresh)
+                if again is not None:
+                    again.add(instance)
+        except UserError as error:
+            raise JudgeError(str(error)) from error
+        check = json.loads((prepared.directory / _CHECK).read_bytes())
+        if check["fault"] is not None:
+            raise JudgeError(check["fault"])
+        return prepared, check["cpu_s"]
+
+    @contextmanager
+    def _once(self, key: object) -> Iterator[None]:
+        """Let one thread at a time work on `key`, and repeat its first `DependencyError` for all later ones."""
+        with self._locks[key]:
+            if key in self._failed:
+                raise DependencyError(self._failed[key])
+            try:
+                yield
+            except DependencyError as error:
+                self._failed[key] = str(error)
+                raise
+
+    def _prepared(self, instance: Instance) -> Prepared:
+        recipe, python = self.recipe(instance), self._context.python
+        if recipe.pins is None:
+            assert python is not None
+            tools = self._given_tools(instance)
+            packages: object = (python.executable, python.version, python.packages)
+        else:
+            self.build(environment := Environment(recipe.pins))
+            tools, packages = Tools.built(self._context, environment), environment.left_out()
+        content = (instance, instance.gold, instance.test_patch, instance.pass_to_pass, instance.script, recipe)
+        machine = (__version__, _FORMAT, self._context.sandbox.tier, self._context.limits.memory_mb, packages)
+        return Prepared(instance, recipe, tools, cache.entry("instance", (content, machine)))
+
+    def _given_tools(self, instance: Instance) -> Tools:
+        clone = self.clone(instance)
+        with self._locks[instance.repository]:
+            if instance.repository not in self._given:
+                tools = Tools.given(self._context, clone, instance.commit)
+                self._given[instance.repository] = tools
+        return self._given[instance.repository]
+
+    def _install_and_check(self, prepared: Prepared, directory: Path) -> None:
+        instance = prepared.instance
+        checkout.install(self.clone(instance), instance.commit, prepared.recipe, prepared.tools, directory, self.tick)
+        fault, cpu_s = self._check(prepared)
+        if fault is not None:
+            environment = prepared.tools.environment
+            if environment is not None and (left_out := environment.left_out()):
+                fault += f"\nthese packages could not be installed: {', '.join(left_out)}"
+            for archive in directory.glob("*.tar*"):
+                archive.unlink()
+        (directory / _CHECK).write_text(json.dumps({"fault": fault, "cpu_s": cpu_s}))
+
+    def _check(self, prepared: Prepared) -> tuple[str | None, float]:
+        """Why an instance can't be trusted, if so, and the CPU time of its tests."""
+        instance, builder = prepared.instance, VerdictBuilder(Sample("", 0, ""))
+        limits = checkout.with_cpu(checkout.OFFICIAL_TIMEOUT_S, self._context.limits.memory_mb)
+        gold_s = None
+        if instance.gold.strip():
+            try:
+                changes = predictions.apply(instance.gold, prepared.git(), prepared.tools).changes
+                gold, verdict = self._test_gold(prepared, changes, limits)
+            except BadEdit as error:
+                return f"the gold patch fails here: {error}", 0.0
+            if not verdict.passed:
+                return f"the gold patch fails here: {_why_gold_fails(prepared, gold, verdict)}\n{verdict.detail}", 0.0
+            if gold.bytecode:
+                of_tests = script.patched_paths([instance.test_patch, prepared.script])
+                checkout.store_bytecode(gold.bytecode, {*changes, *of_tests}, prepared.directory)
+            gold_s = _seconds(gold.execution)
+            limits = replace(limits, cpu_s=min(limits.cpu_s, _TIME_FACTOR * gold_s + _SPARE_S))  # the bug may be a loop
+        empty = _test(prepared, {}, limits)
+        if _verdict(instance, empty, builder).passed:
+            return "the empty patch passes here, so the tests do not show whether the issue is fixed", 0.0
+        broken = [test for test in empty.failed if test.name not in instance.fail_to_pass]
+        if gold_s is None and (broken or not empty.statuses):
+            why = f"{quote(broken[0].name)}: {broken[0].status}" if broken else messages.NO_TEST_REPORTED
+            return f"the record has no gold patch, and its tests do not work here without one ({why})", 0.0
+        return None, _seconds(empty.execution) if gold_s is None else gold_s
+
+    def _test_gold(self, prepared: Prepared, changes: Changes, limits: ResourceLimits) -> tuple[_Run, Verdict]:
+        """Run the tests with the gold patch. If it adds a dependency, download that and run them again."""
+        wheels = checkout.Wheels(prepared.tools.environment, prepared.instance.repository, self.tick)
+        while True:
+            run = _test(prepared, changes, limits, keeps_bytecode=True)
+            verdict = _verdict(prepared.instance, run, VerdictBuilder(Sample("", 0, "")))
+            if verdict.passed or not wheels.fetch_lacking(run.execution.stderr):
+                return run, verdict
+
+
+def _test(prepared: Prepared, changes: Changes, limits: ResourceLimits, *, keeps_bytecode: bool = False) -> _Run:
+    install = prepared.recipe.install or ""
+    is_installed = " -e " in install and all(_is_inert(path) for path in changes) and speedups_enabled()
+    adapted = script.adapted(prepared.script, without=install if is_installed else None)
+    files = {**prepared.archives(), **change_files(changes), "eval.sh": adapted.encode(errors="replace")}
+    execution = prepared.tools.run(_TEST, "1" * keeps_bytecode, files=files, limits=limits)
+    stage, _, rest = execution.result.partition(b"\n")
+    if stage != b"unpacked":
+        why = last_line(execution.stderr) or f"it reached the limit of {execution.killed_by}"
+        raise JudgeError(f"the tree could not be made: {why}")
+    stage, _, rest = rest.partition(b"\n")
+    if stage != b"changed":
+        raise BadEdit(f"the patch's files can't be written: {last_line(execution.stderr) or execution.killed_by}")
+    ending, _, bytecode = rest.partition(b"\n")
+    digits = ending.removeprefix(b"ended ")
+    status = int(digits) if digits.isdigit() and len(digits) <= 3 else None
+    log = script.with_official_paths(execution.stdout.decode(errors="replace"))
+    statuses = logs.read_log(prepared.instance, log)
+    failed = logs.not_passed(prepared.instance, statuses)
+    return _Run(execution, limits, log, statuses, failed, status, bytecode if keeps_bytecode else b"")
+
+
+def _seconds(execution: Execution) -> float:
+    """The CPU time of a run, or more if its tests mostly wait: the limit on elapsed time follows from this too."""
+    return max(execution.cpu_s, (execution.wall_s - execution.kept_waiting_s) / _TIME_FACTOR)
+
+
+def _is_inert(path: str) -> bool:
+    """Whether a change to this file needs no new installation."""
+    name = PurePosixPath(path).name
+    return name.endswith(_INERT) and not name.startswith("setup")
+
+
+def _verdict(instance: Instance, run: _Run, builder: VerdictBuilder) -> Verdict:
+    total, execution = len(instance.fail_to_pass) + len(instance.pass_to_pass), run.execution
+    build = partial(builder.build, compiled=True, cpu_s=execution.cpu_s, total=total)
+    output = (run.log.strip() or execution.stderr.decode(errors="replace").strip())[-_SHOWN_OUTPUT:]
+    if execution.killed_by is not None and (ended := failure(execution, run.limits)) is not None:
+        return build(ended[0], detail=f"the tests {ended[1]}\n{output}", errors=f"the tests {ended[1]}", passed=0)
+    if all(test.status is Status.MISSING for test in run.failed) and len(run.failed) == total:
+        detail = f"{messages.NO_TEST_REPORTED}\n{output}"
+        if messages.says_not_compiled(output):
+            return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=detail, errors=messages.NO_TEST_REPORTED)
+        return build(Outcome.RUNTIME_ERROR, detail=detail, errors=messages.NO_TEST_REPORTED, passed=0)
+    if run.failed:
+        detail = f"{messages.failure_details(run.failed, total)}\n\n{output}"
+        errors = messages.failed_tests(run.failed, total, builder.answer)
+        return build(Outcome.WRONG_ANSWER, detail=detail, errors=errors, passed=total - len(run.failed))
+    # As in the official grader: a log without any failure does not describe a test command that failed.
+    if run.status is None or (run.status != 0 and Status.FAILED not in run.statuses.values()):
+        how = "did not end" if run.status is None else f"ended with exit status {run.status}"
+        detail = f"the test command {how}, although its output reports no failure"
+        return build(Outcome.RUNTIME_ERROR, detail=f"{detail}\n{output}", errors=detail, passed=0)
+    return build(Outcome.ACCEPTED, passed=total)
+
+
+def _why_gold_fails(prepared: Prepared, run: _Run, verdict: Verdict) -> str:
+    if not run.statuses and _SAYS_PASSED.search(run.log):
+        return f"{messages.NO_TEST_REPORTED}, although some passed; check log_parser (pytest needs -rA)"
+    of_tests = script.patched_paths([prepared.instance.test_patch])
+    is_missing = run.statuses and any(test.status is Status.MISSING for test in run.failed)
+    if is_missing and of_tests and of_tests.isdisjoint(script.patched_paths([prepared.script])):
+        return f"{_in_one_line(run, verdict)}; the eval_script has to apply the test patch itself"
+    return _in_one_line(run, verdict)
+
+
+def _in_one_line(run: _Run, verdict: Verdict) -> str:
+    if verdict.outcome is not Outcome.WRONG_ANSWER:
+        return verdict.detail.partition("\n")[0]
+    return f"{pluralise(len(run.failed), 'test does', 'tests do')} not pass, such as {quote(run.failed[0].name)}"

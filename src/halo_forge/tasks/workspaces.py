@@ -1,0 +1,113 @@
+"""Opens a task's files as a workspace. Commands there get the tools and the Python that judge the answer.
+
+The task chooses the files; nothing here knows which ones are hidden.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from halo_forge.dependencies import store
+from halo_forge.dependencies.store import Dependency
+from halo_forge.errors import JudgeError, SandboxError, last_line
+from halo_forge.project import Tree
+from halo_forge.sandbox.environment import PATH
+from halo_forge.sandbox.workspace import File, Workspace
+from halo_forge.sandbox.workspace.shell import PROGRAMS
+from halo_forge.types import Problem
+from halo_forge.verifiers.base import JudgeContext
+from halo_forge.verifiers.python.interpreter import Interpreter
+from halo_forge.verifiers.registry import all_tools
+
+_DISK_MB = 4096
+_MIN_MEMORY_MB = 4096
+_MIN_PROCESSES = 512
+_SET_UP_S = 600
+# With fixed dates, the commit has the same hash in every episode.
+_FIRST_COMMIT = """
+export GIT_AUTHOR_DATE='2020-01-01T00:00:00Z' GIT_COMMITTER_DATE='2020-01-01T00:00:00Z'
+git init -q --template= && git config user.name agent && git config user.email agent@localhost &&
+git config gc.auto 0 && git add -Af && git commit -q --allow-empty -m 'Start the task'
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Surroundings:
+    """What the commands in a workspace get besides the task's files; see `Workspace`."""
+
+    read_only: tuple[Path, ...]
+    env: Mapping[str, str]
+    hidden: tuple[Path, ...] = ()
+    programs: Mapping[str, Path] = field(default_factory=dict)
+
+
+def tool_variables(python: Interpreter, dependencies: Sequence[Dependency]) -> dict[str, str]:
+    """The variables by which commands find all tools, this Python and these dependencies."""
+    # The system's directories come last, so that a command gets the compiler whose version the run records.
+    directories = sorted(all_tools().path.split(":"), key=PATH.split(":").__contains__)
+    if python.packages is not None:
+        directories.insert(0, str(python.executable.parent))
+    own = {"PATH": ":".join(directories), "PYTHON": str(python.executable), "PYTHONDONTWRITEBYTECODE": "1"}
+    return {**python.env, **own, **store.environment(dependencies)}
+
+
+def with_tools(python: Interpreter, dependencies: Sequence[Dependency] = ()) -> Surroundings:
+    """Surroundings with all tools, this Python and these dependencies."""
+    env = tool_variables(python, dependencies)
+    # Not the directory of all dependencies, which has the setups of other projects.
+    read_only = (*python.read_only, *all_tools().directories, *(one.directory for one in dependencies))
+    if python.packages is not None:
+        return Surroundings(read_only, env)
+    return Surroundings(read_only, env | {"PATH": f"{PROGRAMS}:{env['PATH']}"}, programs={"python": python.executable})
+
+
+def open_tree(context: JudgeContext, problem: Problem, tree: Tree, path: str, surroundings: Surroundings) -> Workspace:
+    """A workspace at `path` with the files of `tree`, as a git repository with one commit."""
+    with sandbox_failures():
+        workspace = Workspace(
+            {name: File(content, name in tree.executable) for name, content in tree.files.items()},
+            path=path,
+            env=surroundings.env,
+            read_only=existing(surroundings.read_only),
+            hidden=surroundings.hidden,
+            programs=surroundings.programs,
+            sandbox=context.sandbox,
+            memory_mb=max(_MIN_MEMORY_MB, problem.limits.apply(context.limits).memory_mb),
+            disk_mb=_DISK_MB,
+            processes=max(_MIN_PROCESSES, problem.limits.processes or 0),
+        )
+    run_set_up(workspace, _FIRST_COMMIT, "git could not be set up in the workspace")
+    return workspace
+
+
+def run_set_up(workspace: Workspace, script: str, failure: str) -> None:
+    """Run the script that finishes a new workspace; only later changes count as the agent's.
+
+    Raises:
+        JudgeError: the script fails. The workspace is closed then.
+    """
+    try:
+        done = workspace.run(script, timeout_s=_SET_UP_S)
+        if done.exit_code != 0:
+            raise JudgeError(f"{failure}: {last_line(done.stderr) or done.killed_by}")
+        workspace.mark()
+    except BaseException:
+        workspace.close()
+        raise
+
+
+def existing(paths: Sequence[Path]) -> list[Path]:
+    """Those of `paths` that a workspace can show."""
+    return [path for path in paths if path.is_symlink() or path.exists()]
+
+
+@contextlib.contextmanager
+def sandbox_failures() -> Iterator[None]:
+    """Make a workspace that can't be opened the failure of one episode, and not of the whole run."""
+    try:
+        yield
+    except SandboxError as error:
+        raise JudgeError(str(error)) from error

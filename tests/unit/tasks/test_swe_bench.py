@@ -1,0 +1,128 @@
+"""Records, predictions, recipes and the cache of SWE-bench, with an invented copy of its repository."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from halo_forge.dependencies.store import DependencyError
+from halo_forge.errors import UserError
+from halo_forge.problems import load_problems, swe_bench
+from halo_forge.problems.samples import read_samples
+from halo_forge.project import Instance
+from halo_forge.tasks.swe_bench import cache, clones, recipes
+from support.instances import commit_files, prediction
+
+RECORD = {
+    "instance_id": "acme__shapes-1",
+    "repo": "acme/shapes",
+    "base_commit": "0" * 40,
+    "problem_statement": "Fix it.",
+    "version": "1.0",
+    "FAIL_TO_PASS": '["a"]',
+    "PASS_TO_PASS": ["b"],
+}
+INSTANCE = Instance("acme__shapes-1", "acme/shapes", "0" * 40, "", "", ("a",), ("b",), "", "1.0")
+SPEC = {"python": "3.9", "install": "pip install -e .", "test_cmd": "pytest -rA", "pip_packages": ["Six==1.15.0"]}
+LOCK = "dependencies:\n- python=3.9.20=h1_1\n- zlib=1.2.13=h2\n- pip=24.2=py39_0\n- pip: [six==1.16.0, shapes==9]\n"
+
+
+@pytest.fixture
+def official(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    files = {
+        "swebench/harness/constants/python.py": f"MAP_REPO_VERSION_TO_SPECS_PY = { ({'acme/shapes': {'1.0': SPEC}}) }",
+        "swebench/resources/swebench-og/acme__shapes/1/environment.yml": LOCK,
+        swe_bench.SETS["swe-bench-lite"].path: json.dumps(RECORD),
+    }
+    commit = commit_files(tmp_path / "host" / recipes.OFFICIAL_REPOSITORY, files)
+    monkeypatch.setattr(clones, "_HOST", (tmp_path / "host").as_uri())
+    monkeypatch.setattr(recipes, "_RECIPES_COMMIT", commit)
+    monkeypatch.setattr(swe_bench, "RECORDS_COMMIT", commit)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.delenv(clones.VARIABLE, raising=False)
+    yield
+    for function in (recipes.official_clone, recipes._specs, recipes._lock, recipes._locked_instances):
+        function.cache_clear()
+
+
+@pytest.mark.usefixtures("official")
+def test_a_named_set_is_cloned_and_read() -> None:
+    (problem,) = load_problems("swe-bench-lite").problems
+    assert (problem.instance, problem.category, problem.prompt) == (INSTANCE, "acme/shapes", "Fix it.")
+    assert not clones.needs_cloning(recipes.OFFICIAL_REPOSITORY)
+
+
+@pytest.mark.usefixtures("official")
+def test_recipes_come_from_the_official_files() -> None:
+    recipe = recipes.recipe_of(INSTANCE, has_environment=False)
+    own = recipes.Pins("3.9.20", (("pip", "24.2"),), (("zlib", "1.2.13"),), (("six", "1.16.0"),), is_trusted=True)
+    assert (recipe.pins, recipe.install, recipe.test_command) == (own, "pip install -e .", "pytest -rA")
+    without_lock = recipes.recipe_of(replace(INSTANCE, name="acme__shapes-7"), has_environment=False)
+    assert without_lock.pins == replace(own, pip=(("six", "1.15.0"),))
+    with pytest.raises(DependencyError, match=r"do not say how to install acme/shapes 2\.0; .* --python ENV"):
+        recipes.recipe_of(replace(INSTANCE, version="2.0"), has_environment=False)
+
+
+@pytest.mark.usefixtures("official")
+def test_a_clone_fetches_a_newer_commit_and_names_a_missing_one(tmp_path: Path) -> None:
+    clone = clones.open_clone(recipes.OFFICIAL_REPOSITORY)
+    newer = commit_files(tmp_path / "host" / recipes.OFFICIAL_REPOSITORY, {"a": "new"})
+    clone.require(newer)
+    assert clone.read(newer, "a") == b"new"
+    with pytest.raises(DependencyError, match="the commit 111111111111 of SWE-bench/SWE-bench can't be fetched"):
+        clone.require("1" * 40)
+    with pytest.raises(DependencyError, match=r"no/such can't be cloned .* set HALO_FORGE_REPOS"):
+        clones.open_clone("no/such")
+
+
+@pytest.mark.parametrize(
+    ("changes", "says"),
+    [
+        ({"repo": "../../etc"}, "'repo' must be"),
+        ({"base_commit": "--upload-pack=x"}, "'base_commit' must be"),
+        ({"FAIL_TO_PASS": "[]"}, "'FAIL_TO_PASS' is empty"),
+        ({"eval_type": "fail_only"}, "only 'pass_and_fail'"),
+        ({"environment": "dependencies: [python=3.9, {pip: ['-e git+x']}]"}, "'-e git.x' is not pinned"),
+        ({"environment": "dependencies: [six=1]"}, "has no Python"),
+    ],
+)
+def test_a_wrong_record_is_refused(tmp_path: Path, changes: dict[str, Any], says: str) -> None:
+    (tmp_path / "set.jsonl").write_text(json.dumps(RECORD | changes))
+    with pytest.raises(UserError, match=says):
+        load_problems(str(tmp_path / "set.jsonl"))
+
+
+ONE = prediction("a\r\nb\n")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        json.dumps(ONE),
+        json.dumps([ONE], indent=1),
+        json.dumps({"acme__shapes-1": ONE}),
+        "\ufeff" + json.dumps({"acme__shapes-1": {"model_patch": "a\r\nb\n"}}, indent=1).replace("\n", "\r\n"),
+    ],
+)
+def test_predictions_are_read_in_each_official_form(tmp_path: Path, text: str) -> None:
+    (tmp_path / "set.jsonl").write_text(json.dumps(RECORD))
+    (tmp_path / "preds.json").write_bytes(text.encode())
+    (sample,) = read_samples(str(tmp_path / "preds.json"), load_problems(str(tmp_path / "set.jsonl")))
+    assert (sample.problem_id, sample.text, sample.form) == ("acme__shapes-1", "a\r\nb\n", "patch")
+
+
+def test_the_least_recently_used_entries_go_above_the_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    monkeypatch.setenv(cache.LIMIT_VARIABLE, "0.0000035")
+    entries = [cache.entry("instance", number) for number in range(4)]
+    for age, entry in enumerate(entries):
+        cache.ensure(entry, lambda directory: (directory / "a").write_bytes(bytes(1000)), lambda: None)
+        os.utime(entry, (age, age))
+        cache.hold(entries[0])
+    assert [cache.is_complete(entry) for entry in entries] == [True, False, True, True]
