@@ -1,13 +1,13 @@
 // Shows an agent's episode as a conversation: its replies, their commands with folded output, and the final diff.
 
-function episodeParts(answer, task) {
+function episodeParts(answer, task, language) {
   const { system, task: request, steps, ending } = answer.episode;
   const list = make("ol", { class: "conversation", "aria-label": "Steps" },
     make("li", {}, folded("System message", system), make("h4", { class: "speaker" }, "Task"), plainBox("Task", request)),
     ...steps.map(stepPart));
   const summary = `${counted(steps.length, "step")}; ${ending ?? "a failure of the server or the sandbox interrupted it"}`;
   return [facts({ ...answer, finish: undefined }), make("p", { class: "note" }, summary), list,
-    make("h4", {}, "Final diff"), patchBox(answer.text), ...verdictParts(answer, task)];
+    make("h4", {}, answer.form === "patch" ? "Final diff" : "Final file"), answerBox(answer, language), ...verdictParts(answer, task)];
 }
 
 function stepPart(step, number) {
