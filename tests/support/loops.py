@@ -21,7 +21,7 @@ from halo_forge.solvers.agent.lanes import Lanes
 from halo_forge.solvers.agent.loop import Agent
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.store.steps import StepLog
-from halo_forge.types import CommandResult, FinishReason, Language, Problem, Sample
+from halo_forge.types import Answer, CommandResult, FinishReason, Language, Problem, Sample, SampleForm
 from support.asking import HASTY
 
 TASK = Problem("task", "Do it.", Language.PYTHON)
@@ -45,8 +45,8 @@ class Notebook:
         self.commands.append(command)
         return CommandResult(command.removeprefix("false ").encode(), int(command.startswith("false")))
 
-    def patch(self) -> str:
-        return "; ".join(self.commands)
+    def answer(self, submitted: str | None = None) -> Answer:
+        return Answer("; ".join(self.commands) if submitted is None else submitted, SampleForm.PATCH)
 
 
 class Notebooks:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
 
 from halo_forge.episode import AgentFormat
@@ -12,14 +12,13 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.agent.config import AgentConfig, own_config
 from halo_forge.solvers.agent.solver import AgentSolver
 from halo_forge.solvers.base import AgentSettings
-from halo_forge.types import Problem
 
 
-def agent_solver(spec: RunSpec, problems: Sequence[Problem], listener: Listener) -> AgentSolver | None:
+def agent_solver(spec: RunSpec, listener: Listener) -> AgentSolver | None:
     """halo-forge's own loop; ``None`` if the run does not ask for it."""
     if not spec.is_agent:
         return None
-    config = agent_config(spec, problems)
+    config = agent_config(spec)
     if "temperature" in spec.chosen_sampling():
         config = replace(config, temperature=None)
     limits = _limits(spec, config)
@@ -28,17 +27,12 @@ def agent_solver(spec: RunSpec, problems: Sequence[Problem], listener: Listener)
     return AgentSolver(config, limits)
 
 
-def agent_config(spec: RunSpec, problems: Sequence[Problem]) -> AgentConfig:
+def agent_config(spec: RunSpec) -> AgentConfig:
     """The prompts and rules for a run with ``--agent``.
 
     Raises:
-        UserError: a problem has no files to work on, or the configuration can't be used.
+        UserError: the configuration can't be used.
     """
-    if other := next((problem for problem in problems if problem.project is None and problem.fault is None), None):
-        raise UserError(
-            f"--agent needs problems with files to work on, and '{other.id}' is no project; leave it out, or see "
-            "docs/reference/agents.md"
-        )
     wanted = None if spec.agent_format is None else AgentFormat(spec.agent_format)
     if spec.agent_config is None:
         return own_config(wanted or (AgentFormat.TEXT if callable(spec.model) else AgentFormat.TOOLS))

@@ -45,9 +45,9 @@ from halo_forge.store.files import store_errors
 from halo_forge.store.identity import differences, different_run, read_identity
 from halo_forge.store.refused import refused_samples
 from halo_forge.store.resume import OnVerdict, StoredProgress, peek
+from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import JSONObject, Sample, SampleKeys, SamplingOverrides
 from halo_forge.verifiers import feedback
-from halo_forge.verifiers.workspaces import AgentWorkspaces
 
 _BYTES_PER_TOKEN = 2  # as many as engines assume at most when they size their context
 
@@ -76,7 +76,7 @@ class FromModel:
         self._check_own_settings()
         sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.problems, listener))
         problems = chosen.problems.problems
-        self._solver = choose_solver(spec, problems, listener)
+        self._solver = choose_solver(spec, listener)
         self._sampling = self._solver.sampling(sampling)
         self._asked = Scope({problem.id for problem in problems if problem.fault is None}, spec.samples_each)
         self.scope = Scope({problem.id for problem in problems}, spec.samples_each)
@@ -339,7 +339,7 @@ class FromModel:
 
 
 def _workspaces(judging: Judging) -> AgentWorkspaces:
-    return AgentWorkspaces(judging.context, judging.local_verifier)
+    return AgentWorkspaces(judging.tasks)
 
 
 def _placement(opened: Engine | Sampler) -> str:

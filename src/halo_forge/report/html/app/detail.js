@@ -139,7 +139,7 @@ function picker(letters, model, position, answer) {
 }
 
 function answerParts(answer, task, language) {
-  if (answer.episode) return episodeParts(answer, task);
+  if (answer.episode) return episodeParts(answer, task, language);
   const title = { completion: "Answer (continues where the prompt ends)", patch: "Patch" }[answer.form] ?? "Answer";
   const text = [make("h4", {}, title), answerBox(answer, language)];
   const judged = [facts(answer), ...verdictParts(answer, task)];
