@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -49,6 +50,21 @@ def test_llama_cpp_renders_tools_calls_and_results(engine: str, small_file: Path
     assert (reply.prompt_id, reply.prompt_tokens) == ("p", len(library.tokenize(file, RENDERED)))
 
 
+@pytest.mark.parametrize("engine", ["llamacpp", "llama-server"])
+def test_a_template_that_raises_refuses_one_conversation_and_not_the_run(
+    engine: str, small_file: Path, tmp_path: Path
+) -> None:
+    build = library.build() if engine == "llamacpp" else own_llama_server()
+    raising = "{% if messages[-1].content == 'a.py' %}{{raise_exception('No!')}}{% endif %}"
+    file = with_template(small_file, raising + "{% for m in messages %}{{m.content}}{% endfor %}", tmp_path / "m.gguf")
+    question = Prompt("q", PROMPT.messages[:1], in_conversation=True)
+    requests = [Request(replace(PROMPT, in_conversation=True)), Request(question)]
+    with closing(LlamaCppEngine(file, SETTINGS, 400, build=build)) as opened:
+        replies = {reply.prompt_id: reply for reply in opened.reply(requests, threading.Event())}
+    assert (replies["p"].finish_reason, replies["q"].finish_reason) == ("refused", "length")
+    assert "No!" in str(replies["p"].refusal)
+
+
 def test_transformers_renders_the_same_text(small_directory: Path) -> None:
     from transformers import AutoTokenizer
 
@@ -68,7 +84,7 @@ def test_a_chat_request_has_the_arguments_in_its_servers_form(api: Api, argument
     assert body(api)["messages"] == [
         {"role": "user", "content": "Look."},
         {"role": "assistant", "content": "", "tool_calls": [call]},
-        {"role": "tool", "content": "a.py", "tool_call_id": "c1"},
+        {"role": "tool", "content": "a.py", "tool_call_id": "c1", **({"tool_name": "bash"} if api.is_ollamas else {})},
     ]
     function = {"name": "bash", "description": "Runs it.", "parameters": SCHEMA}
     assert body(api)["tools"] == [{"type": "function", "function": function}]

@@ -17,7 +17,7 @@ from e2e.conftest import Answer, CommandLine
 from e2e.test_run import schema
 from support.agents import FIX, SECRET, Turn, bash, call, is_probe, project, said, scripted, step_number
 from support.exercises import write_exercise
-from support.serving import Act, Body, error, serving
+from support.serving import Act, Body, delta, error, serving, stream
 
 pytestmark = pytest.mark.slow
 
@@ -198,10 +198,29 @@ def test_a_killed_run_does_not_pay_again_for_any_step(halo: CommandLine) -> None
 
 
 def test_a_failure_of_the_server_is_no_verdict_and_the_episode_continues(halo: CommandLine) -> None:
-    answer, _ = play(halo, {"a": [FIX, error(400, "Something is wrong with this server")]})
+    answer, _ = play(halo, {"a": [FIX, error(400, "The runner has unexpectedly stopped")], "b": [FIX]})
     assert (answer.status, samples(halo)["a"]["outcome"]) == (3, "judge_error")
-    answer, asked = play(halo, {"a": [FIX]})
+    assert (halo.json("r.json")["pass_at_k"]["1"], halo.json("r.json")["worst_case_pass_at_1"]) == (1, 0.5)
+    assert "pass@1 is 50.0% if all samples without a verdict fail" in " ".join(answer.out.split())
+    answer, asked = play(halo, {"a": [FIX], "b": []})
     assert (answer.status, samples(halo)["a"]["outcome"], list(map(step_number, asked))) == (0, "accepted", [1])
+
+
+def test_a_refused_episode_is_judged_and_continues_only_on_request(halo: CommandLine) -> None:
+    thinks = stream(delta(reasoning_content="Look first."), delta("tool_calls", tool_calls=[bash("true")]))
+    answer, _ = play(halo, {"a": [thinks, error(418, "Not this one")], "b": [FIX]})
+    refused = samples(halo)["a"]
+    assert (answer.status, refused["episode"]["ending"], refused["outcome"]) == (0, "refused", "no_code")
+    assert refused["refusal"] == "HTTP 418: Not this one"
+    (caveat,) = (one for one in halo.json("r.json")["caveats"] if one["kind"] == "refused")
+    assert "1 of 2 samples (HTTP 418: Not this one)" in caveat["what"]
+    assert "without them, pass@1 is 100.0%" in caveat["what"]
+    repaired: dict[str, list[Turn]] = {"a": ["never", FIX], "b": []}
+    assert play(halo, repaired)[1] == []
+    answer, asked = play(halo, repaired, "--retry-refused")
+    assert [step_number(body) for body in asked] == [1, 2]
+    assert asked[0]["messages"][2]["reasoning_content"] == "Look first."
+    assert (answer.status, halo.json("r.json")["passed"], len(halo.lines("r.samples.jsonl"))) == (0, 2, 2)
 
 
 def test_an_episode_does_not_wait_for_the_steps_of_another(halo: CommandLine) -> None:

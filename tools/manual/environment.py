@@ -37,6 +37,7 @@ SETTINGS = {
     "TRACKIO_PROJECT": "The project for `--track trackio`; by default `halo-forge`.",
 }
 OF_THE_SYSTEM = {
+    "OLLAMA_NUM_PARALLEL": "The number of episodes that an agent plays at once on a local [Ollama](servers.md#ollama).",
     "CUDA_VISIBLE_DEVICES": "Training on one GPU uses the first device in this list.",
     "HIP_VISIBLE_DEVICES": "The equivalent of `CUDA_VISIBLE_DEVICES` for ROCm.",
     "OMP_NUM_THREADS": "The number of threads of the engine `vllm` on a CPU; by default one for each CPU.",

@@ -11,11 +11,12 @@ import pytest
 
 from halo_forge.episode import AgentFormat, Call, Episode, Step
 from halo_forge.models.messages import Reply, ToolCall
+from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.conversation import conversation
 from halo_forge.store import GeneratedSample, Times
 from halo_forge.store.lines import decode_generated, encode_generated
 from halo_forge.types import FinishReason, Prices, Sample
-from support.loops import TASK, TEXT, ending, play, reply
+from support.loops import TASK, TEXT, TOOLS, ending, play, reply
 
 BROKEN = reply(broken_call="It is broken.")
 DOWN = reply(finish_reason=FinishReason.ERROR, error="the server is down")
@@ -116,3 +117,79 @@ def test_a_call_of_another_tool_is_stored_and_sent_with_its_name_and_arguments()
     sent = [(call.name, call.arguments) for call in conversation(episode)[2].tool_calls]
     assert sent == [("bash", {"command": "ls"}), ("edit", edit.arguments)]
     assert edit.shown == 'edit {"path": "a.py", "all": false}'
+
+
+@pytest.mark.parametrize("config", [TOOLS, TEXT], ids=["tools", "text"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "",
+        "<think>\nI call <tool_call> now",
+        "<think>\nHm.\n</think>\n",
+        "The template opened this.\n</think>",
+        '<minimax:tool_call>\n<invoke name="bash">',
+        '<\uff5cDSML\uff5cinvoke name="bash">',
+        "<\uff5ctool\u2581calls\u2581begin\uff5c>",
+        "<|tool_calls_section_begin|>",
+        "commentary to=functions.bash json",
+        "<function=read_file>",
+        "bash<arg_key>command</arg_key>",
+        'bash[ARGS]{"command": "ls"}',
+        '[bash(command="ls")]',
+        "call:bash{command:ls}",
+        '{"command": "ls"}',
+    ],
+)
+def test_a_reply_without_an_answer_or_with_a_call_in_it_is_a_format_error(
+    text: str, config: AgentConfig, tmp_path: Path
+) -> None:
+    sample, _ = play(tmp_path, *[reply(text)] * 3, config=config)
+    assert ending(sample) == "format_errors"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "I ran it with bash, and the function call works.",
+        "The parser now finds `<tool_call>`, and I tested that with bash.",
+        "<think>\n<tool_call><function=bash></tool_call> is not needed\n</think>\nDone.",
+    ],
+)
+def test_an_answer_that_only_mentions_a_call_ends_the_episode(text: str, tmp_path: Path) -> None:
+    sample, prompts = play(tmp_path, reply(text))
+    assert (ending(sample), len(prompts)) == ("finished", 1)
+
+
+@pytest.mark.parametrize(
+    ("written", "sent"),
+    [
+        ("a1B2c3D4e", ["a1B2c3D4e", "r00000001", "r00000002"]),
+        ("functions.bash:0", [f"functions.bash:{n}" for n in "012"]),
+    ],
+)
+def test_a_repeated_id_is_replaced_by_one_of_its_kind(written: str, sent: list[str], tmp_path: Path) -> None:
+    call = ToolCall(written, "bash", {"command": "ls"})
+    _, prompts = play(tmp_path, reply(tool_calls=(call,)), reply(tool_calls=(call, call)))
+    messages = prompts[-1].messages
+    assert [one.id for message in messages for one in message.tool_calls] == sent
+    assert [message.tool_call_id for message in messages if message.role == "tool"] == sent
+
+
+def test_thinking_that_a_server_left_in_the_text_goes_back_there_and_is_not_kept(tmp_path: Path) -> None:
+    text = "<think>\nLook first.\n</think>\nI look."
+    sample, prompts = play(tmp_path, reply(text, "ls"))
+    assert prompts[1].message_dicts()[2]["content"] == text
+    assert sample.episode is not None
+    assert conversation(sample.episode)[2].as_dict()["content"] == "I look."
+
+
+def test_after_a_format_error_only_plain_thinking_goes_back(tmp_path: Path) -> None:
+    _, prompts = play(tmp_path, replace(BROKEN, echo={"reasoning_content": "Hm.", "output_items": [{"id": "rs"}]}))
+    assert prompts[1].messages[2].echo == {"reasoning_content": "Hm."}
+
+
+def test_writing_to_a_cache_counts_against_the_cost_limit(tmp_path: Path) -> None:
+    writing = [reply("", "ls", cache_write_tokens=100)] * 9
+    sample, prompts = play(tmp_path, *writing, max_cost=0.5, prices=Prices(1000, 0))
+    assert (ending(sample), len(prompts), sample.cache_write_tokens) == ("cost_limit", 4, 400)
+    assert Prices(3, 15, 0.3, 6).cost(1000, 10, 700, 200) == pytest.approx((100 * 3 + 700 * 0.3 + 200 * 6 + 150) / 1e6)

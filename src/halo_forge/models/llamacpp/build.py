@@ -46,7 +46,8 @@ class RunningModel(ABC):
         self.address = address
         self._client = httpx.Client(
             base_url=address,
-            headers={"Authorization": f"Bearer {key}"},
+            # llama.cpp closes a connection after a stream, at which moment another thread may be reusing it.
+            headers={"Authorization": f"Bearer {key}", "Connection": "close"},
             timeout=_REQUEST_TIMEOUT_S,
             limits=httpx.Limits(max_keepalive_connections=0),  # an idle connection delays the server's end by seconds
             trust_env=False,

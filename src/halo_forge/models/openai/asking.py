@@ -241,9 +241,9 @@ class Asker:
         A concurrent request may have adapted the format already.
         """
         # Once the format has worked, an error that names one of its fields is more likely about the conversation.
-        is_proven = prompt.has_replies and self.has_answered and not rejected_settings(form, rejected)
+        is_proven = prompt.in_conversation and self.has_answered and not rejected_settings(form, rejected)
         if self.format is form and not is_proven:
-            adapted = without_rejected(form, rejected, self._settings, self._chosen, has_replies=prompt.has_replies)
+            adapted = without_rejected(form, rejected, self._settings, self._chosen, is_chat=prompt.in_conversation)
             self.format = adapted or form
             if "thinking" in self.format.dropped - form.dropped:
                 self.checks.switch_refusal = rejected.message

@@ -38,7 +38,6 @@ from halo_forge.models.openai.failures import (
     reports_loop,
     without_key,
 )
-from halo_forge.models.openai.kinds import ANTHROPIC_HOST
 from halo_forge.types import JSONObject
 
 T = TypeVar("T")
@@ -133,7 +132,7 @@ class ServerClient:
         Args:
             body: sent by POST; ``None`` sends a GET request.
             about: describes the request in error messages.
-            as_anthropic: send the key in the header of Anthropic's native API.
+            as_anthropic: add the headers of Anthropic's native API.
             on_failure: is told of each failed attempt that may be repeated, and may raise an exception to end them.
 
         Raises:
@@ -202,8 +201,7 @@ class ServerClient:
         bearer = {} if self._key is None else {"Authorization": f"Bearer {self._key}"}
         if not as_anthropic:
             return bearer
-        anthropics = {"anthropic-version": _ANTHROPIC_VERSION, "x-api-key": self._key or ""}
-        return anthropics if self.host == ANTHROPIC_HOST else anthropics | bearer  # a gateway may read only the latter
+        return {**bearer, "anthropic-version": _ANTHROPIC_VERSION, "x-api-key": self._key or ""}
 
     async def _send(self, url: str, body: JSONObject | None, headers: dict[str, str], reader: Reader[T]) -> T:
         """Send a request once, without retries, and parse the reply with `reader`."""

@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 
-ANTHROPIC_HOST = "api.anthropic.com"
 FEW_TOKENS = 16  # some models refuse a lower limit
 
 

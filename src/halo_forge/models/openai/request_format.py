@@ -161,13 +161,13 @@ def without_rejected(
     settings: SamplingSettings,
     chosen: Container[str],
     *,
-    has_replies: bool = False,
+    is_chat: bool = False,
 ) -> RequestFormat | None:
     """The format without the part that the server rejected, or ``None`` if that part cannot be left out.
 
     Args:
         chosen: the settings that the user set explicitly, which are never left out.
-        has_replies: whether the model has answered in this conversation before.
+        is_chat: whether the request has to stay a chat, whatever the server says of its template.
     """
     message = rejected.message.lower()
     if form.api is Api.CHAT and rejected.asks_for_responses_api:
@@ -179,7 +179,7 @@ def without_rejected(
         return RequestFormat.of(form.model, PromptStyle.CHAT)
     if rejected.status not in (400, 422):
         return None
-    may_be_base_model = settings.prompt_style is PromptStyle.AUTO and not has_replies
+    may_be_base_model = settings.prompt_style is PromptStyle.AUTO and not is_chat
     if "chat template" in message and form.api is Api.CHAT and may_be_base_model:
         # a base model, so no chat request has succeeded and no sample exists yet
         return RequestFormat.of(form.model, prompting.style_of(settings, PromptStyle.COMPLETION))

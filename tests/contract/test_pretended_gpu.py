@@ -1,0 +1,125 @@
+"""The paths that only a GPU takes, with a pretended device. What a real GPU calculates is not tested."""
+
+from __future__ import annotations
+
+import threading
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from halo_forge.models.base import SamplingSettings, capabilities
+from halo_forge.models.llamacpp import LlamaCppEngine, library, program
+from halo_forge.models.llamacpp.build import Gpu
+from halo_forge.models.llamacpp.options import LlamaOptions
+from halo_forge.models.messages import Message, Prompt, Request
+from halo_forge.models.preview import engine_plan
+from halo_forge.plan import EnginePlan
+from support.fixtures_models import own_llama_server
+
+pytestmark = pytest.mark.slow
+
+SETTINGS = SamplingSettings(max_tokens=4)
+QUESTION = Prompt("p", (Message("user", "Hi"),))
+GIBIBYTE = 1 << 30
+
+
+@pytest.mark.parametrize("name", ["llamacpp", "llama-server"])
+@pytest.mark.parametrize("reuses_prompts", [False, True])
+def test_llama_cpp_starts_with_the_settings_for_a_gpu(
+    name: str, reuses_prompts: bool, small_file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The real build gets those settings, finds no GPU, and calculates on the CPU."""
+    gpus = (Gpu("CUDA0", small_file.stat().st_size + 4 * 2**20),)
+    monkeypatch.setattr(library, "gpus", lambda: gpus)
+    monkeypatch.setattr(program, "listed_gpus", lambda listing: gpus)
+    if name == "llama-server":
+        own_llama_server()
+    build = library.build() if name == "llamacpp" else program.build()
+    settings = replace(SETTINGS, reuses_prompts=reuses_prompts)
+    options = LlamaOptions(context=2048, threads=1)
+    with closing(LlamaCppEngine(small_file, settings, 100, build=build, options=options)) as engine:
+        assert engine_plan(engine) == EnginePlan(name, "CUDA0", 2048)
+        assert capabilities(engine).lanes == 4  # half of the free memory, at 256 bytes for each token
+        assert "[CUDA]" in engine.info.engine_version
+        assert not engine.info.deterministic
+        prompts = [replace(QUESTION, id=str(lane), lane=lane if reuses_prompts else None) for lane in range(6)]
+        replies = list(engine.reply(map(Request, prompts), threading.Event()))
+    assert [reply.n_tokens for reply in replies] == [4] * 6
+
+
+@pytest.fixture
+def cuda(small_directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    import torch
+
+    monkeypatch.setattr(torch.cuda, "is_available", lambda: True)
+    monkeypatch.setattr(torch.cuda, "get_device_properties", lambda _: SimpleNamespace(is_integrated=True))
+    monkeypatch.setattr(torch.cuda, "mem_get_info", lambda: (GIBIBYTE, 8 * GIBIBYTE))
+
+
+class ShortOfMemory:
+    """Stands for vLLM's process on a GPU that has room for a context of only 100 tokens."""
+
+    def __init__(self, opening: dict[str, Any], environment: dict[str, str]) -> None:
+        assert opening["arguments"]["max_model_len"] == -1
+        assert opening["arguments"]["gpu_memory_utilization"] == 0.6  # the GPU shares the machine's memory
+        assert "VLLM_ENABLE_V1_MULTIPROCESSING" not in environment
+        self._messages: list[dict[str, Any]] = [{"ready": 100}]
+
+    def send(self, message: dict[str, Any]) -> None:
+        self._messages.append({"done": message["ask"], "ids": [100] * 4, "finish": "length"})
+
+    def receive(self, timeout_s: float) -> dict[str, Any] | None:
+        return self._messages.pop(0) if self._messages else None
+
+    def close(self, timeout_s: float) -> None:
+        assert timeout_s > 0  # its workers need time to free their shared memory
+
+
+@pytest.mark.usefixtures("cuda")
+def test_vllm_has_the_models_context_until_it_says_how_much_fits(
+    small_directory: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    from transformers import AutoConfig
+
+    from halo_forge.models.transformers.load import context_of
+    from halo_forge.models.vllm import engine as vllm
+    from halo_forge.solvers.agent import probe
+
+    monkeypatch.setattr(vllm, "VllmProcess", ShortOfMemory)
+    own_limit = context_of(AutoConfig.from_pretrained(small_directory))
+    with closing(vllm.VllmEngine(small_directory, replace(SETTINGS, reuses_prompts=True), 100)) as engine:
+        assert engine_plan(engine) == EnginePlan("vllm", "cuda", own_limit)
+        assert probe.check_context(engine, threading.Event()) == 100 != own_limit
+        too_long = Prompt("long", (Message("user", "one two " * 100),))
+        replies = engine.reply([Request(QUESTION), Request(too_long)], threading.Event())
+        assert {reply.prompt_id: reply.finish_reason for reply in replies} == {"p": "length", "long": "context"}
+
+
+@pytest.mark.usefixtures("cuda")
+def test_transformers_keeps_every_tensor_on_the_device_and_sizes_its_slots_by_it(small_directory: Path) -> None:
+    """Torch's device ``meta`` calculates nothing, but refuses to mix its tensors with those of the CPU."""
+    from halo_forge.models.directories import resolve
+    from halo_forge.models.token_choice import penalized
+    from halo_forge.models.transformers.engine import TransformersEngine, _TorchDecoder
+    from halo_forge.models.transformers.load import load
+    from halo_forge.models.transformers.slots import TorchSlots, prefill
+
+    engine = TransformersEngine(small_directory, SETTINGS, 100)
+    assert (engine_plan(engine).device, capabilities(engine).context) == ("cuda", engine.context_length)
+
+    model = load(resolve(small_directory, Path), "meta", "bfloat16")
+    prompt = prefill(model, [5, 6, 7])
+    slots = TorchSlots(model, 8)
+    slots.place(0, prompt, 10)
+    logits = penalized(
+        slots.step([7], [2]), replace(SETTINGS, repetition_penalty=1.1, presence_penalty=1), [[5]], [[6]]
+    )
+    assert (logits.device.type, len(logits)) == ("meta", 1)
+
+    on_gpu = SimpleNamespace(device=SimpleNamespace(type="cuda"), config=model.config, forward=model.forward)
+    tokens = GIBIBYTE // 4 // prompt.slot_bytes(1) // 20  # a quarter of the free memory has room for 20 of these
+    assert _TorchDecoder(on_gpu, tokens, tokens, None).slots(prompt).count == 16
