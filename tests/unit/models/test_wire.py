@@ -91,7 +91,7 @@ def test_claude_gets_back_the_blocks_that_anthropics_client_assembles_and_a_prom
     known = anthropic.types.message_create_params.MessageCreateParamsStreaming.__annotations__.keys()
     assert ours.body.keys() - {"temperature", "top_p"} <= known  # older models take those two
     assert ours.body["cache_control"] == {"type": "ephemeral"}
-    assert all(ours.headers[name] == theirs.headers[name] for name in ("authorization", "anthropic-version"))
+    assert (ours.headers["authorization"], ours.headers["x-api-key"]) == (theirs.headers["authorization"], "sk-test")
     counts = sample.prompt_tokens, sample.cached_tokens, sample.cache_write_tokens, sample.n_tokens
     assert (sample.text, counts) == ("ls; pwd", (2 * 795, 2 * 700, 2 * 90, 2 * 40))
 

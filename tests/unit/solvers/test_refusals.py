@@ -36,6 +36,7 @@ REFUSALS = {
     "a finish reason": stream(delta(content="So"), delta("error")),
     "a chat template": error(400, "The chat template raised: roles must alternate"),
     "words that name a field": error(400, "messages.3: unexpected stop in stream"),
+    "a quoted conversation": error(400, "1 validation error for Message [input_value='the test timed out']"),
     "moderation": error(400, "Invalid prompt: it was flagged", "invalid_prompt"),
 }
 FULL_CONTEXTS = {
@@ -221,15 +222,24 @@ def test_bad_replies_are_kept_for_a_template_whose_roles_must_alternate(config: 
     assert not checked.drops_bad_replies
 
 
-def test_a_single_answer_that_the_server_chokes_on_is_a_failure_and_not_missing() -> None:
+@pytest.mark.parametrize("fault", ["in a stream", "status 500", "harmony's start"])
+def test_a_single_answer_that_the_server_chokes_on_is_a_failure_and_not_missing(fault: str) -> None:
     def act(number: int, body: Body) -> Act:
         writes_it = body["messages"][0]["content"] == PROBLEM.prompt and body["max_tokens"] > 1
-        return REFUSALS["in a stream"] if writes_it else right(number, body)
+        return FAULTS[fault] if writes_it else right(number, body)
 
-    with serving(act) as server, serving(lambda *_: FORMAT_ERRORS["harmony's header"]) as known:
-        samples = [*ask(server), *ask(known)]
-    assert [(sample.finish_reason, sample.error) for sample in samples] == [(FinishReason.REFUSED, None)] * 2
-    assert "invalid UTF-8" in str(samples[0].refusal)
+    with serving(act) as server:
+        (sample,) = ask(server)
+    assert (sample.finish_reason, sample.error) == (FinishReason.REFUSED, None)
+    assert str(sample.refusal).startswith("HTTP ")
+
+
+def test_a_server_that_parses_no_request_at_all_fails_no_answer() -> None:
+    with (
+        serving(lambda *_: error(400, "failed to parse JSON: body")) as server,
+        pytest.raises(ModelError, match="JSON"),
+    ):
+        ask(server)
 
 
 @pytest.mark.parametrize("fault", ["status 400", "status 500", "a chat template"])

@@ -9,8 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager
+from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 from pathlib import PurePath
@@ -29,6 +28,7 @@ from halo_forge.models.openai.refusals import RefusalTest, Refused
 from halo_forge.models.openai.reply import Choice, ReplyReader
 from halo_forge.models.openai.request_format import RequestFormat, rejected_settings, request_body, without_rejected
 from halo_forge.models.openai.sampling_fields import ThinkingField
+from halo_forge.models.openai.throttle import Throttle
 from halo_forge.models.openai.tool_calls import UNPARSED_CALL
 from halo_forge.types import FinishReason, PromptStyle
 
@@ -38,7 +38,6 @@ _SAMPLES_PER_REQUEST = 4  # if the server reports the token ids of each
 _PROMPT_SPECIFIC_STATUSES = (400, 413, 422, 451)  # HTTP statuses of rejections that a single prompt may cause
 _REJECTIONS_BEFORE_OTHER_ECHO = 2  # a single one may be chance
 _CONTROL = "Reply with OK."
-_ANSWERS_TO_WIDEN = 50  # answers in a row after which one more concurrent request is allowed
 
 
 class Asker:
@@ -71,7 +70,7 @@ class Asker:
         self._chosen = chosen
         self._accepted_echo: set[str] = set()
         self.checks = AnswerChecks(form.model, settings, client.base)
-        self._throttle = _Throttle(concurrency)
+        self._throttle = Throttle(concurrency)
         self.needs_context = form.model.kind is OLLAMA
 
     async def answer(self, request: Request) -> list[Reply]:
@@ -138,23 +137,24 @@ class Asker:
         For a first question, that is what the model writes now. So the question also has to pass with a limit of one
         token, or else the prompt is at fault, which is not the model's work.
         """
-        form, prompt = self.format, request.prompt
-        question = replace(prompt, messages=(Message("user", _CONTROL),), text=_CONTROL, tools=())
-        controls = [(question, self._settings.of(prompt).max_total_tokens)]
-        if not prompt.in_conversation:
-            controls.insert(0, (prompt, form.fewest_tokens))
-        for control, max_tokens in controls:
-            one = Request(control, request.first_index)
-            body = request_body(one, self._settings, form, max_tokens)
-            reader = _reader(one, form, max_tokens)
-            try:
-                await self._client.request_once(self._url(form), body, reader, as_anthropic=form.api is Api.MESSAGES)
-            except TransientError:
-                return False
-            except RequestRejected as rejected:
-                if not rejected.is_cut_in_thought:
-                    return False
-        self.has_answered = True
+        form, one = self.format, replace(request, count=1)
+        if not request.prompt.in_conversation and not await self._answers(one, form, form.fewest_tokens):
+            return False
+        is_answered = await self._answers(_control_question(request), form)
+        self.has_answered = self.has_answered or is_answered
+        return is_answered
+
+    async def _answers(self, request: Request, form: RequestFormat, max_tokens: int | None = None) -> bool:
+        """Whether one attempt at a request gets any answer."""
+        max_tokens = max_tokens or self._settings.of(request.prompt).max_total_tokens
+        body = request_body(request, self._settings, form, max_tokens)
+        reader = _reader(request, form, max_tokens)
+        try:
+            await self._client.request_once(self._url(form), body, reader, as_anthropic=form.api is Api.MESSAGES)
+        except TransientError:
+            return False
+        except RequestRejected as rejected:
+            return rejected.is_cut_in_thought
         return True
 
     async def _with_other_echo(
@@ -214,7 +214,8 @@ class Asker:
                 return [Choice("", FinishReason.FILTERED, 0)] * request.count
             if rejected.is_about_a_call and request.prompt.tools:
                 return [Choice("", FinishReason.UNKNOWN, broken_call=UNPARSED_CALL)] * request.count
-            if rejected.is_about_a_call:  # without tools, the server could not parse the answer itself
+            # Without tools, it is the answer itself that the server could not parse, unless it parses nothing at all.
+            if rejected.is_about_a_call and await self._answers(_control_question(request), form):
                 raise Refused(rejected) from rejected
             if rejected.is_cut_in_thought:
                 return [Choice(f"{thinking.THINK.start}\n", FinishReason.LENGTH)] * request.count
@@ -352,6 +353,12 @@ def _reader(request: Request, form: RequestFormat, max_tokens: int) -> ReplyRead
     )
 
 
+def _control_question(request: Request) -> Request:
+    """A short question with the settings of `request`."""
+    question = replace(request.prompt, messages=(Message("user", _CONTROL),), text=_CONTROL, tools=())
+    return Request(question, request.first_index)
+
+
 def _meaning_of(refused: Refused, prompt: Prompt) -> Choice | None:
     """The answer that a refusal stands for, if its kind is known."""
     if isinstance(refused.last, EmptyAnswer):
@@ -371,40 +378,3 @@ def _before_stop(text: str, stops: tuple[str, ...]) -> str | None:
     start = 0 if end < 0 else end + len(thinking.THINK.end)
     cut = prompting.truncate_at_stop(text[start:], stops)
     return None if cut is None else text[:start] + cut
-
-
-class _Throttle:
-    """Limits the number of concurrent requests, and lowers it when they overflow the server's shared context."""
-
-    def __init__(self, most: int) -> None:
-        self._most = self._width = most
-        self._running = self._answers = 0
-        self._freed = asyncio.Event()
-        self._has_warned = False
-
-    @asynccontextmanager
-    async def slot(self) -> AsyncIterator[int]:
-        """Wait until another request may run. Yields the current limit on concurrent requests."""
-        while self._running >= self._width:
-            self._freed.clear()
-            await self._freed.wait()
-        self._running += 1
-        try:
-            yield self._width
-        finally:
-            self._running -= 1
-            self._freed.set()
-
-    def narrow(self, width: int) -> bool:
-        """Limit concurrent requests to half of `width`, the limit at which one failed. False if `width` was 1."""
-        if width > 1 and not self._has_warned:
-            self._has_warned = True
-            _log.warning("parallel requests overflow the context that they share at the server; sending fewer at once")
-        self._width, self._answers = min(self._width, max(1, width // 2)), 0
-        return width > 1
-
-    def note_answer(self) -> None:
-        """Count an answer. After many answers in a row, the limit on concurrent requests rises by one."""
-        self._answers += 1
-        if self._answers >= _ANSWERS_TO_WIDEN:
-            self._width, self._answers = min(self._most, self._width + 1), 0

@@ -54,6 +54,7 @@ _SERVER_FAULT = re.compile(
     r"|resource.?exhausted|insufficient.system"
     r"|\bcredits?\b|quota|\bbalance\b|billing"  # no money
 )
+_QUOTED_INPUT = re.compile(r"""input_value=|["']input["']:|\braw=""")  # the conversation follows, with any words in it
 # HTTP statuses that say by themselves that the request is not at fault: the key, the account, time, or load.
 _OF_THE_SERVER = frozenset({401, 402, 408, 429, 504, 524, 529})
 _ONLY_RESPONSES = re.compile(r"v1/responses|responses api|not a chat model|operation (does not work|is unsupported)")
@@ -184,7 +185,8 @@ def reports_broken_call(message: str) -> bool:
 
 def reports_server_fault(message: str) -> bool:
     """Whether a server's error message says that it has crashed, or is down, overloaded or out of credit."""
-    return _SERVER_FAULT.search(message.lower()) is not None
+    own_words = _QUOTED_INPUT.split(message.lower())[0]
+    return _SERVER_FAULT.search(own_words) is not None
 
 
 def failure(response: httpx.Response, content: JSONObject | None, key: str | None) -> Exception:
