@@ -13,6 +13,9 @@ from halo_forge.languages import NAMES, Language
 
 _MAX_FENCES = 20_000  # limits memory use on absurd input
 _MAX_FENCES_IN_LITERAL = 20
+_CODE_INDENT = 4  # in Markdown, a fence that is indented by so much more closes nothing
+_MARKDOWN = ("markdown", "md")
+_INTRODUCTION = re.compile(r"\s*|.*[:*`]\s*|[#\s]*+\S+\s*")  # the line before a block: blank, a colon, or a name
 _FENCE = re.compile(r"^(?P<prefix>[^\n`~]*+)(?P<mark>`{3,}|~{3,})(?P<info>[^\n]*)$", re.M)
 Fence = re.Match[str]  # a line with a fence: the mark itself, and the text before and after it
 _QUOTED_FENCE = re.compile(r"^ {0,3}> ?(?:`{3}|~{3})", re.M)
@@ -85,7 +88,7 @@ def parse_blocks(text: str, language: Language) -> tuple[list[Block], str]:
         if margin is None or fence["mark"] == outer_fence:
             continue
         tag, first_line = _read_info(fence, language)
-        if tag in ("markdown", "md") and len(fence["mark"]) > 3:
+        if tag in _MARKDOWN and len(fence["mark"]) > 3:
             outer_fence = fence["mark"]
             continue
         outside.append(text[position : fence.start()])
@@ -200,15 +203,45 @@ def _closing_fence(text: str, fences: list[Fence], i: int, language: Language | 
 
 def _end_of_document(fences: list[Fence], i: int, mark: str) -> int | None:
     """The index of the fence that closes a block of text or data. Indented or paired fences are part of its text."""
-    depth, margin = 0, len(fences[i - 1]["prefix"].expandtabs(4))
+    margin = _indent(fences[i - 1])
+    has_examples = _tag(fences[i - 1]["info"]) in _MARKDOWN
+    examples: list[str] = []  # the marks of the document's own blocks that are open
     for k in range(i, len(fences)):
-        prefix = fences[k]["prefix"].expandtabs(4)
-        if not prefix.strip() and len(prefix) < margin + 4 and fences[k]["mark"].startswith(mark):
-            opens = fences[k]["info"].strip() or (depth == 0 and _opens_example(fences, k))
-            depth += 1 if opens else -1
-            if depth < 0:
-                return k
+        fence = fences[k]
+        is_in_a_line = fence["prefix"].strip() or _indent(fence) >= margin + _CODE_INDENT
+        if is_in_a_line or not fence["mark"].startswith(examples[-1] if examples else mark):
+            continue
+        if examples and (not fence["info"].strip() or _is_only_text(fence, margin)):
+            examples.pop()
+        elif fence["info"].strip() or _opens_example(fences, k):
+            examples.append(fence["mark"])
+            has_examples = True
+        elif not (has_examples and _is_followed_by_more(fences, k, margin)):
+            return k
+        elif _indent(fence) <= margin and k + 2 < len(fences) and not fences[k + 2]["info"].strip():
+            examples.append(fence["mark"])
     return None
+
+
+def _indent(fence: Fence) -> int:
+    return len(fence["prefix"].expandtabs(4))
+
+
+def _is_followed_by_more(fences: list[Fence], k: int, margin: int) -> bool:
+    """Whether the text after a fence without a tag still belongs to the document, because the next fence opens nothing.
+
+    Otherwise the document would lose its end without a word.
+    """
+    if k + 1 == len(fences):
+        return False
+    text, following = fences[k].string, fences[k + 1]
+    if _indent(fences[k]) > margin:  # it belongs to an item of a list
+        return True
+    if following["info"].strip() or following["prefix"].strip() or following.start() == fences[k].end() + 1:
+        return False
+    line_before = text[text.rfind("\n", 0, following.start() - 1) + 1 : following.start()]
+    has_no_content = k + 2 == len(fences) or text.startswith(("\n", following["mark"]), following.end() + 1)
+    return has_no_content or not _INTRODUCTION.fullmatch(line_before)
 
 
 def _opens_example(fences: list[Fence], k: int) -> bool:
@@ -234,35 +267,47 @@ def _fence_after_code(text: str, fences: list[Fence], i: int, end: int | None, l
 
 def _end_of_block(text: str, fences: list[Fence], i: int, start: int, language: Language, mark: str) -> int | None:
     """The index of the fence that ends the code from ``start`` on. Fences in strings and comments do not count."""
+    margin = _indent(fences[i - 1]) if mark else 0
     while i < len(fences):
         inside = None
         if not fences[i]["prefix"].strip() and fences[i]["mark"].startswith(mark):
-            inside = _skip_literal(text, fences, i, start, language)
+            inside = _skip_literal(text, fences, i, start, language, margin)
             if inside is None:
                 return i
         start, i = inside or (start, i + 1)
     return None
 
 
-def _skip_literal(text: str, fences: list[Fence], i: int, start: int, language: Language) -> tuple[int, int] | None:
+def _skip_literal(
+    text: str, fences: list[Fence], i: int, start: int, language: Language, margin: int
+) -> tuple[int, int] | None:
     """The end of the literal that contains fence ``i``, and the index of the next fence; None if there is no literal.
 
     A literal that was left open by mistake must not swallow the rest of the answer. So a literal has to end, and the
-    backtick fences in it have to form pairs. (Tildes also underline titles.)
+    backtick fences in it have to form pairs, unless none of them could open or close a block at this `margin`. (Tildes
+    also underline titles.)
     """
     rest = open_literal(text, start, fences[i].start(), language)
     if rest is None:
         return None
     paired = True
+    are_all_text = True
     for k in range(i, min(i + _MAX_FENCES_IN_LITERAL, len(fences))):
         if fences[k]["mark"][0] == "`":
             paired = not paired
-            if paired and fences[k]["info"].strip():
+            are_all_text = are_all_text and _is_only_text(fences[k], margin)
+            if paired and fences[k]["info"].strip() and not are_all_text:
                 return None
         stop = fences[k + 1].start() if k + 1 < len(fences) else len(text)
         if end := rest.match(text, fences[k].end(), stop):
-            return (end.end(), k + 1) if paired else None
+            return (end.end(), k + 1) if paired or are_all_text else None
     return None
+
+
+def _is_only_text(fence: Fence, margin: int) -> bool:
+    """Whether a line with a fence mark is indented, or has other words, so that it neither opens nor closes a block."""
+    has_words = len(fence["info"].split()) > 1 and not _has_known_tag(fence)
+    return has_words or _indent(fence) >= margin + _CODE_INDENT
 
 
 def _first_code_line(text: str, language: Language) -> int | None:
