@@ -95,6 +95,23 @@ def test_an_episode_has_its_tool_calls_but_not_its_broken_ones(played: CommandLi
     assert row["tools"][0]["function"]["name"] == "bash"
 
 
+def test_a_file_with_tool_calls_names_the_version_of_datasets_that_loads_it(played: CommandLine) -> None:
+    done = played("data", "export", "agent.json", "--format", "sft", "-o", "calls.parquet", "--allow-in-process")
+    assert (done.status, "datasets 4.7 or newer" in done.err) == (0, True), done.err
+
+
+def test_a_set_is_found_in_a_subfolder_beside_another_of_its_name(halo: CommandLine) -> None:
+    problem = {"id": "one", "prompt": "Write one().", "language": "python", "tests": "assert one() == 1"}
+    (halo.directory / "data/sets").mkdir(parents=True)
+    halo.write("data/my set.jsonl", problem | {"prompt": "Another."})
+    halo.write("data/sets/my set.jsonl", problem)
+    halo.write("answers.jsonl", {"task_id": "one", "solution": "def one(): return 1"})
+    halo("benchmark", "score", "answers.jsonl", "-p", "data/sets/my set.jsonl", "-o", "results/my-set.json")
+    done = halo("data", "export", "results/my-set.json", "--format", "sft", "-o", "sft.jsonl")
+    assert done.status == 0, done.err
+    assert halo.lines("sft.jsonl")[0]["messages"][0]["content"] == problem["prompt"]
+
+
 def test_pairs_and_kto_have_failed_answers_and_a_cap(ran: CommandLine) -> None:
     summary = exported(ran, "pairs.jsonl", "run.json", "--format", "pairs")
     (pair,) = ran.lines("pairs.jsonl")
@@ -184,7 +201,7 @@ def test_datasets_loads_a_kind_of_message_that_comes_late(tmp_path: Path, loader
     plain = {"messages": [{"role": "user", "content": "x" * 1000}], "tools": []}
     late = {"messages": [{"role": "tool", "content": "1", "tool_call_id": "a"}], "tools": [{"type": "function"}]}
     path = tmp_path / f"rows.{'jsonl' if loader == 'json' else loader}"
-    write_rows((json.dumps(row).encode() + b"\n" for row in [*[plain] * 100, late]), tmp_path, path)
+    write_rows((json.dumps(row).encode() + b"\n" for row in [*[plain] * 100, late]), tmp_path, path, print)
     small_chunks = {"chunksize": 20_000} if loader == "json" else {}
     data = datasets.load_dataset(loader, data_files=str(path), split="train", cache_dir=str(tmp_path), **small_chunks)
     assert list(data) == [plain, late, *[plain] * 99]

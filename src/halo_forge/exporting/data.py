@@ -54,7 +54,7 @@ def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -
             made = _rows_of_a_set(spec, dropped, listener)
         else:
             made = _rows_of_results(spec, folder, dropped, listener, cancel)
-        count = write_rows(counted(made), folder, output)
+        count = write_rows(counted(made), folder, output, listener)
     return DataExport(output if count else None, spec.format, count, len(problems), dict(kept), dict(+dropped))
 
 

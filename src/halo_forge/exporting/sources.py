@@ -9,9 +9,13 @@ from __future__ import annotations
 import json
 import os
 import re
+from collections import deque
+from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from halo_forge._util.files import stem
 from halo_forge.errors import ProblemFileError, ResultFileError, UserError, quote, quote_path
 from halo_forge.events import Listener, Note
 from halo_forge.exporting.spec import ExportSpec
@@ -19,7 +23,7 @@ from halo_forge.exporting.writing import refuse_input
 from halo_forge.problems import ProblemSet, composed, humaneval, load_problems, swe_bench
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
-from halo_forge.problems.registry import names
+from halo_forge.problems.registry import names, set_name
 from halo_forge.raft.execute import TRAINING_SETS
 from halo_forge.raft.plan import RunPaths
 from halo_forge.result import Result
@@ -28,6 +32,8 @@ from halo_forge.runs.inputs import read_ids
 from halo_forge.runs.outputs import safe_name
 from halo_forge.store import RunFiles
 
+_ADVICE = "give the --prompts that it was measured on"
+_MOST_ENTRIES = 50_000
 _TEST_SPLIT = re.compile(r".*-test")  # of a data set of the hub, such as apps:test
 _BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # also in a local copy
 
@@ -79,12 +85,22 @@ def _check_exportable(result: Result) -> None:
 
 
 def _problems_of(result: Result, ids: list[str], spec: ExportSpec) -> ProblemSet:
-    path, name = quote_path(result.path), str(result.setting("problems", "name"))
-    advice = "give the --prompts that it was measured on"
-    typed = _typed_name(name) if spec.prompts is None else str(spec.prompts)
-    if typed is None:
-        raise UserError(f"{path} does not say where its problems ({name}) are; {advice}")
-    refuse_input(Path(spec.output), typed)
+    """The set of ``--prompts``, or else the first set of the result's name that has the result's problems."""
+    name = str(result.setting("problems", "name"))
+    failure: UserError | None = None
+    for typed in _candidates(result, name) if spec.prompts is None else [str(spec.prompts)]:
+        try:
+            problem_set = _load_matching(result, typed, ids)
+        except UserError as error:
+            failure = failure or error
+        else:
+            refuse_input(Path(spec.output), typed)
+            return problem_set
+    raise failure or UserError(f"{quote_path(result.path)} does not say where its problems ({name}) are; {_ADVICE}")
+
+
+def _load_matching(result: Result, typed: str, ids: list[str]) -> ProblemSet:
+    path = quote_path(result.path)
     try:
         problem_set = load_problems(typed, only=ids)
     except ProblemFileError as error:
@@ -92,26 +108,43 @@ def _problems_of(result: Result, ids: list[str], spec: ExportSpec) -> ProblemSet
     counts = result.problems or {}
     for problem in problem_set.problems:
         if problem.id not in counts or counts[problem.id].hash != problem.hash:
-            raise UserError(f"{path} and {typed} have different problems under the id {quote(problem.id)}; {advice}")
+            raise UserError(f"{path} and {typed} have different problems under the id {quote(problem.id)}; {_ADVICE}")
     return problem_set
 
 
-def _typed_name(name: str) -> str | None:
-    """What ``--prompts`` takes for a set's name in a result: a known name, or a file in the working directory."""
+def _candidates(result: Result, name: str) -> Iterator[str]:
+    """What ``--prompts`` may have been for a set of this name. A result stores no path, because people publish it."""
     if (size := re.fullmatch(rf"{composed.NAME}-(\d+)", name)) is not None:
-        return f"{composed.NAME}:{size[1]}"
-    known = {_set_name(typed): typed for typed in (*DATA_SETS, *BENCHMARKS, polyglot.NAME, *swe_bench.SETS, *names())}
-    return known.get(name) or next(filter(os.path.exists, (f"{name}.jsonl", f"./{name}")), None)
+        yield f"{composed.NAME}:{size[1]}"
+    known = (*DATA_SETS, *BENCHMARKS, polyglot.NAME, *swe_bench.SETS, *names())
+    yield from (typed for typed in known if _name_of_known_set(typed) == name)
+    folder = Path(result.path).absolute().parent
+    for top in dict.fromkeys([Path.cwd(), folder, folder.parent]):
+        for path in _entries_below(top):
+            if name in (set_name(path.name), set_name(stem(path.name))) and path != Path(result.path).absolute():
+                yield os.path.join(".", os.path.relpath(path))  # so that no file is taken for a name on the hub
 
 
-def _set_name(typed: str) -> str:
+def _entries_below(top: Path) -> Iterator[Path]:
+    """The files and folders below `top`, nearest first, without hidden ones. In a large tree, only the first ones."""
+    folders = deque([top])
+    remaining = _MOST_ENTRIES
+    while folders and remaining > 0:
+        with suppress(OSError):
+            entries = sorted(path for path in folders.popleft().iterdir() if not path.name.startswith("."))
+            remaining -= len(entries)
+            yield from entries
+            folders.extend(path for path in entries if os.path.isdir(path))
+
+
+def _name_of_known_set(typed: str) -> str:
     return safe_name(typed.replace("+", "-plus"))
 
 
 def count_test_problems(problem_set: ProblemSet, result: Path | None) -> int:
     """How many problems belong to a benchmark, or were held out by the training that `result` is a part of."""
     name = problem_set.name
-    benchmarks = map(_set_name, (humaneval.NAME, *TRAINING_SETS, *BENCHMARKS, *swe_bench.SETS))
+    benchmarks = map(_name_of_known_set, (humaneval.NAME, *TRAINING_SETS, *BENCHMARKS, *swe_bench.SETS))
     is_benchmark = name in benchmarks or name.startswith(polyglot.NAME)
     if is_benchmark or (problem_set.revision is not None and _TEST_SPLIT.fullmatch(name)):
         return len(problem_set.problems)

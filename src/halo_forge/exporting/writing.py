@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.errors import UserError, pip_install, quote_path
+from halo_forge.events import Listener, Note
 from halo_forge.exporting.spec import PARQUET
 from halo_forge.models.packages import not_installed
 from halo_forge.runs.outputs import check_writable
@@ -19,6 +20,8 @@ from halo_forge.store import RunFiles, files
 from halo_forge.types import JSONObject
 
 _ROW_GROUP_BYTES = 4 * 1024 * 1024
+# Earlier versions refuse Arrow's type for JSON. From JSONL, they give every message all keys, which breaks templates.
+_NEEDS_NEW_DATASETS = "note: messages have more than a role and a text, so load the file with datasets 4.7 or newer"
 _PLAIN_MESSAGE = {"role", "content"}
 _Shape = tuple[str, frozenset[str]]  # a column that holds lists, and the keys of one of their items
 
@@ -55,7 +58,7 @@ def staging_folder(output: Path) -> Iterator[Path]:
         yield Path(name)
 
 
-def write_rows(lines: Iterable[bytes], folder: Path, output: Path) -> int:
+def write_rows(lines: Iterable[bytes], folder: Path, output: Path, listener: Listener) -> int:
     """Write lines of JSON to `output` by way of `folder`, and return their number. Without any, nothing is written.
 
     The first row with each kind of message is moved to the top. The library `datasets` infers the types of a JSONL file
@@ -77,6 +80,8 @@ def write_rows(lines: Iterable[bytes], folder: Path, output: Path) -> int:
             finished = _as_parquet(staged, irregular) if output.name.endswith(PARQUET) else staged
             files.sync(finished)
             finished.replace(output)
+            if irregular:
+                listener(Note(_NEEDS_NEW_DATASETS))
     return count
 
 

@@ -179,7 +179,7 @@ def _columns() -> frozenset[str]:
 def _read_file(path: str, selection: Selection) -> ProblemSet:
     source = Source(path, ProblemFileError, _columns())
     if os.path.isdir(path):
-        name = _safe_name(os.path.basename(os.path.abspath(path)))
+        name = set_name(os.path.basename(os.path.abspath(path)))
         packages = kattis.load(name, source, selection)
         if packages is not None:
             return packages
@@ -207,10 +207,10 @@ def _build(
     if first and file_format is None:
         file_format = _plugin_format(first[0].data, source) or rows.known_format(first[0].data)
     return build_set(
-        _safe_name(name), origin, itertools.chain(first, records), file_format or jsonl.FORMAT, source, selection
+        set_name(name), origin, itertools.chain(first, records), file_format or jsonl.FORMAT, source, selection
     )
 
 
-def _safe_name(name: str) -> str:
+def set_name(name: str) -> str:
     """The name of a set, with only characters that are safe in file names."""
     return re.sub(r"[^\w.-]+", "-", name)[:80].strip("-.") or "problems"

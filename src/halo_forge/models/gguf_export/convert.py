@@ -11,7 +11,7 @@ from halo_forge.errors import ModelError
 from halo_forge.models.directories import Checkpoint, short_name, weight_bytes
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter
 from halo_forge.models.gguf_export.tools import LlamaCppTools
-from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf
+from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf, has_own_output_layer
 from halo_forge.store import files
 
 _LOSSLESS = {"bfloat16": "bf16", "float16": "f16", "float32": "f32"}  # torch's type -> the GGUF type that holds it
@@ -53,12 +53,24 @@ def write_gguf(
             export_gguf(directory, file, file_type)
         except NeedsConverter as error:
             tools.convert(directory, file, file_type, f"{weights.top}: {error.reason}")
+            _check_output_layer(directory, file, weights.top)
         if quantizes:
             stage(f"quantising to {quantization}")
             converted, file = file, Path(name, "quantized.gguf")
             tools.quantize(converted, file, quantization, imatrix)
         files.sync(file)
         file.replace(target)
+
+
+def _check_output_layer(directory: Path, file: Path, model: Path) -> None:
+    """For some architectures, llama.cpp's converter drops the output layer without looking at it."""
+    import gguf
+
+    if has_own_output_layer(directory) and all(one.name != "output.weight" for one in gguf.GGUFReader(file).tensors):
+        raise ModelError(
+            f"{model} has an output layer that differs from its embeddings, and llama.cpp's converter drops it for "
+            "this architecture; train the two tied, or leave lm_head out of the adapter"
+        )
 
 
 def _check_room(folder: Path, needed: float) -> None:

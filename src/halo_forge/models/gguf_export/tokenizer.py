@@ -47,12 +47,13 @@ class Vocabulary:
     Attributes:
         definition: as in ``tokenizer.json``.
         special: the ids of its special tokens, by their names in `_SPECIAL`, or ``eot``.
+        chat_template: one template, or several with the keys ``name`` and ``template``.
     """
 
     definition: dict[str, Any]
     special: Mapping[str, int]
     adds_bos: bool
-    chat_template: str | None
+    chat_template: str | list[dict[str, str]] | None
 
     @classmethod
     def of(cls, tokenizer: Any, turn_end: int | None = None) -> Vocabulary:
@@ -61,11 +62,13 @@ class Vocabulary:
         if turn_end not in (None, special.get("eos")):
             special["eot"] = turn_end
         template = tokenizer.chat_template
+        if isinstance(template, dict):
+            template = [{"name": name, "template": text} for name, text in template.items()]
         return cls(
             json.loads(tokenizer.backend_tokenizer.to_str()),
             special,
             tokenizer("x")["input_ids"][0] == special.get("bos"),
-            template if isinstance(template, str) else None,
+            template or None,
         )
 
     @classmethod

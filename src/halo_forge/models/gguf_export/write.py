@@ -36,6 +36,7 @@ FILE_TYPES: Mapping[str, str] = {"f32": "ALL_F32", "f16": "MOSTLY_F16", "bf16": 
 ARCHITECTURES = ("llama", "qwen2", "qwen3")
 _LLAMA3_ROPE = "llama3"
 _OUTPUT = "lm_head.weight"
+_EMBEDDINGS = "embed_tokens.weight"
 _LARGEST_F16 = 65504.0
 _PACKAGES = ("torch", "transformers")
 _STORED_AS = {"F64": "<f8", "F32": "<f4", "F16": "<f2", "BF16": "<u2"}  # safetensors' types; numpy has no bfloat16
@@ -202,6 +203,23 @@ class _Tensor:
         return np.ascontiguousarray(halves.swapaxes(1, 2).reshape(values.shape))
 
 
+def has_own_output_layer(directory: Path) -> bool:
+    """Whether the weights have an output layer that differs from the embeddings.
+
+    transformers uses such a layer even if the configuration ties the two, as it still may after a fine-tuning.
+    """
+    from gguf.utility import SafetensorsLocal
+
+    stored = {
+        key: one for file in directory.glob("*.safetensors") for key, one in SafetensorsLocal(file).tensors.items()
+    }
+    output = next((one for key, one in stored.items() if key.endswith(_OUTPUT)), None)
+    embeddings = next((one for key, one in stored.items() if key.endswith(_EMBEDDINGS)), None)
+    if output is None or embeddings is None:
+        return False
+    return output.dtype != embeddings.dtype or not np.array_equal(output.mmap_bytes(), embeddings.mmap_bytes())
+
+
 def _tensors(directory: Path, file_type: str, config: Any) -> list[_Tensor]:
     import gguf
     from gguf.utility import SafetensorsLocal
@@ -211,10 +229,11 @@ def _tensors(directory: Path, file_type: str, config: Any) -> list[_Tensor]:
     wanted = gguf.GGMLQuantizationType[file_type.upper()]
     block, _ = gguf.GGML_QUANT_SIZES[wanted]
     reordered = {".q_proj.": config.num_attention_heads, ".k_proj.": config.num_key_value_heads}
+    shares_embeddings = config.tie_word_embeddings and not has_own_output_layer(directory)
     found = []
     for file in sorted(directory.glob("*.safetensors")):
         for key, stored in SafetensorsLocal(file).tensors.items():
-            if key == _OUTPUT and config.tie_word_embeddings:
+            if key == _OUTPUT and shares_embeddings:
                 continue  # llama.cpp uses the embeddings instead
             name = names.get_name(key, try_suffixes=(".weight", ".bias"))
             if name is None:

@@ -196,18 +196,45 @@ def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool =
         if not keep and getattr(model, "hf_quantizer", None) is not None:
             model = model.dequantize(model.dtype)
         for adapter in weights.adapters:
-            import peft
-
-            with warnings.catch_warnings():
-                warnings.simplefilter("ignore", FutureWarning)  # from PEFT's use of transformers; users cannot fix it
-                model = peft.PeftModel.from_pretrained(model, adapter, local_files_only=True)
-            model = model.merge_and_unload(safe_merge=True)
+            model = _merged(model, adapter)
         model = model.eval() if keep else model.to(device=device, dtype=wanted).eval()
     if missing := sorted(found["missing_keys"]):
         raise ModelError(
             f"{weights.base}: {len(missing)} tensors are missing ({missing[0]}, …); copy the directory again"
         )
     return model
+
+
+def _merged(model: Any, adapter: Path) -> Any:
+    """The model with an adapter merged into its weights, so that it computes what it did with the adapter on top."""
+    import peft
+
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", FutureWarning)  # from PEFT's use of transformers; users cannot fix it
+        warnings.filterwarnings("ignore", ".*tie_word_embeddings")  # handled below
+        adapted = peft.PeftModel.from_pretrained(model, adapter, local_files_only=True)
+        _untie_adapted_layers(model)
+        merged = adapted.merge_and_unload(safe_merge=True)
+    output = merged.get_output_embeddings()
+    if output is not None and not torch.equal(output.weight, merged.get_input_embeddings().weight):
+        merged.config.tie_word_embeddings = False  # or the output layer would be lost when the model is saved
+        merged.config.get_text_config().tie_word_embeddings = False
+    return merged
+
+
+def _untie_adapted_layers(model: Any) -> None:
+    """Give the output layer weights of its own if it shares the embeddings', and an adapter changes one of the two.
+
+    Merging adds to a layer's weights in place, which would change the other layer too.
+    """
+    from peft.tuners.tuners_utils import BaseTunerLayer
+
+    layers = [model.get_input_embeddings(), model.get_output_embeddings()]
+    if layers[1] is None or not any(isinstance(layer, BaseTunerLayer) for layer in layers):
+        return
+    embeddings, output = (layer.get_base_layer() if isinstance(layer, BaseTunerLayer) else layer for layer in layers)
+    if output.weight.data_ptr() == embeddings.weight.data_ptr():
+        output.weight = torch.nn.Parameter(output.weight.detach().clone(), requires_grad=False)
 
 
 def _conversion(weights: Checkpoint, config: Any, converts: bool) -> dict[str, Any]:
