@@ -28,6 +28,7 @@ The prompt of an MBPP+ problem contains ``test_list``, as in MBPP.
 
 from __future__ import annotations
 
+import ast
 import json
 import math
 import re
@@ -47,6 +48,7 @@ from halo_forge.types import JSONObject, Language, Limits, Problem, SampleForm
 REMARKS = {"test": "the tests are EvalPlus's 'base_input' and 'plus_input'; those under 'test' are left aside"}
 IGNORED = frozenset({"contract", "assertion"})
 
+_MANY_RESULTS = 255  # the number of the one MBPP task with results that no answer can return
 _MAX_RESULT_ITEMS = 1_000_000  # of a result that an answer has to send to the tests' process
 
 Inputs = list[list[Any]]
@@ -90,8 +92,8 @@ def to_problem(record: Record, source: Source) -> Problem:
 
 def _is_too_large(name: str, arguments: list[Any]) -> bool:
     """Whether an input's result is too large for any answer to pass. Mbpp/255 asks for up to 128 million strings."""
-    match number_in_mbpp(name), arguments:
-        case 255, [list(items), int(length)] if items and length > 0:
+    match arguments:
+        case [list(items), int(length)] if number_in_mbpp(name) == _MANY_RESULTS and items and length > 0:
             return math.comb(len(items) + length - 1, length) * length > _MAX_RESULT_ITEMS
     return False
 
@@ -157,9 +159,19 @@ def hub_to_problem(record: Record, source: Source) -> Problem:
         f"_results = {_with_hex_numbers(results)}",
         f'_agrees = _helper["result_comparer"]({name!r}, {task}, {float(loop["atol"])!r}, _inputs, _results)',
     )
-    asserts = (f"assert _agrees({name}, {number})" for number in range(_length(inputs)))
+    too_large = _too_large_inputs(problem.id, inputs) if task == _MANY_RESULTS else ()
+    asserts = (f"assert _agrees({name}, {number})" for number in range(_length(inputs)) if number not in too_large)
     suite = build_suite("evalplus", setup, asserts, "evalplus_results")
     return replace(problem, entry_point=name, tests=suite, limit_per_test=True)
+
+
+def _too_large_inputs(name: str, inputs: str) -> set[int]:
+    """The positions of those inputs, given as Python source, whose result `_is_too_large`."""
+    try:
+        given = ast.literal_eval(inputs)
+    except (ValueError, SyntaxError, TypeError, RecursionError):  # not the published row, so nothing is known of it
+        return set()
+    return {number for number, arguments in enumerate(given) if _is_too_large(name, arguments)}
 
 
 def _length(inputs: str) -> int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -130,3 +131,11 @@ def test_inputs_of_mbpp_plus_with_millions_of_results_are_left_out() -> None:
     row = {"prompt": "'?'\n", "entry_point": "f", "canonical_solution": "f = max", "base_input": inputs}
     suites = (str(read_row({"task_id": name, **row}).tests) for name in ("Mbpp/255", "Mbpp/256"))
     assert [suite.count("assert _agrees") for suite in suites] == [1, 2]
+
+
+def test_such_inputs_are_left_out_of_the_hubs_format_too() -> None:
+    inputs = [[["Dog", "Cat", "CatBird", "Bird", "Fish"], length] for length in (2, 77, 3)]
+    test = f"inputs = {inputs}\nfor i, inp in enumerate(inputs):\n    assertion(f(*inp), ref_func(*inp), 0)\n"
+    row = {"prompt": "?", "code": "def f(a, b): ...", "test_list": ["assert f([], 0) is None"], "test": test}
+    suites = (str(read_row({"task_id": number, **row}).tests) for number in (255, 256))
+    assert [re.findall(r"^assert _agrees\(f, (\d)", suite, re.M) for suite in suites] == [["0", "2"], ["0", "1", "2"]]

@@ -19,6 +19,8 @@ _NUMBER = (
     r"\s*[-\u2212\u2013]\s*0?(?P<power>[1-9][0-9]?)|\b0\.(?P<zeros>0*)(?P<last>1|(?<=0)5))(?![0-9])"
 )
 _MARKUP = r"(?:[\s$`*(){}\\]|</?\w+>|&nbsp;)*"
+_ACCURATE = r"(?:accurate(?:ly)?|correct(?:ly)?|precise(?:ly)?|exact)"
+_BOUND = r"(?: (?:at least|at most|about))?"
 _RESULT = r"(?:answer|solution|output|result)s?"
 _RIGHT = r"(?:actual|true|correct|exact|expected|real|right|jury|judge|reference)"
 _NOT_PRINTED = r"(?<![\"'`\u2018\u201c])(?<!print )"  # the word "error" as a program's output
@@ -27,7 +29,8 @@ _STATEMENTS = tuple(
     for pattern in (
         rf"\b(?:{_NOT_PRINTED}error|precision|accuracy|tolerance|differs?)\b[^.]{{0,100}}?{_NUMBER}",
         rf"{_NUMBER}{_MARKUP}(?:(?:absolute|relative|or|and)\s+)*(?:error|precision|accuracy|tolerance)\b",
-        rf"\b(?:{_RESULT}|(?:accurate|correct)(?: to)?) within{_MARKUP}{_NUMBER}",
+        rf"\b{_RESULT} within{_MARKUP}{_NUMBER}",
+        rf"\b{_ACCURATE}(?: up)? (?:to|within|to within){_BOUND}{_MARKUP}{_NUMBER}",
         rf"\bwithin{_MARKUP}{_NUMBER}{_MARKUP}(?:of|from) (?:the )?{_RIGHT}",
         rf"\bdifference\b[^.]{{0,60}}\b{_RIGHT}\S* {_RESULT}\b[^.]{{0,60}}?{_NUMBER}",
         rf"\|a ?- ?b\|[^.]{{0,12}}max[^.]{{0,30}}?(?:\\leq?|<=|\u2264){_MARKUP}{_NUMBER}",  # Codeforces' formula
