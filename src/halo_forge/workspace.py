@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
-from pathlib import Path
+from collections.abc import Mapping
 from typing import Any
 
 from halo_forge.errors import require_linux
 from halo_forge.sandbox import workspace
-from halo_forge.sandbox.workspace import File
+from halo_forge.sandbox.workspace import File, arguments
+from halo_forge.sandbox.workspace.arguments import PathName, Paths
 
 
 class Workspace(workspace.Workspace):
@@ -25,21 +25,21 @@ class Workspace(workspace.Workspace):
         self,
         files: Mapping[str, str | bytes | File] | str | os.PathLike[str] | None = None,
         *,
-        python: str | os.PathLike[str] | None = None,
+        python: PathName | None = None,
         env: Mapping[str, str] | None = None,
-        read_only: Sequence[Path] = (),
-        programs: Mapping[str, Path] | None = None,
+        read_only: Paths = (),
+        programs: Mapping[str, PathName] | None = None,
         **options: Any,
     ) -> None:
         require_linux()
         from halo_forge.verifiers.python.interpreter import find_interpreter, own_interpreter  # needs Linux
 
-        interpreter = own_interpreter() if python is None else find_interpreter(os.fspath(python))
+        interpreter = own_interpreter() if python is None else find_interpreter(arguments.path_name("python", python))
         links = dict.fromkeys(("python", "python3"), interpreter.executable) if python is None else {}
         super().__init__(
             files,
-            env={**interpreter.env, **(env or {})},
-            read_only=(*interpreter.read_only, *read_only),
-            programs={**links, **(programs or {})},
+            env={**interpreter.env, **arguments.variables(env)},
+            read_only=(*interpreter.read_only, *arguments.paths("read_only", read_only)),
+            programs={**links, **arguments.programs(programs)},
             **options,
         )

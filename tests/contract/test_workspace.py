@@ -21,7 +21,7 @@ import psutil
 import pytest
 
 import halo_forge as hf
-from halo_forge.errors import Cancelled, JudgeError, SandboxError
+from halo_forge.errors import Cancelled, JudgeError, SandboxError, UserError
 from halo_forge.sandbox.base import Sandbox, Tier
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.sandbox.workspace import File
@@ -247,6 +247,15 @@ def test_quick_commands_cannot_fill_the_disk_bit_by_bit(workspace: Open) -> None
     assert [result.exit_code for result in results[:2]] == [0, 0]
     assert KilledBy.FILES in [result.killed_by for result in results]
     assert sum(len(file.content) for file in ws.changes().values() if file) < 8_000_000
+
+
+def test_sparse_files_count_with_their_length(workspace: Open) -> None:
+    ws = workspace(disk_mb=4)
+    assert ws.run("truncate -s 3M one").killed_by is None
+    assert ws.run("truncate -s 3M $(seq 9)").killed_by is KilledBy.FILES
+    with pytest.raises(UserError, match="give changes"):
+        ws.changes()
+    assert list(ws.changes(lambda path, size: path == "one")) == ["one"]
 
 
 def test_changes_are_those_of_content_mode_and_links(workspace: Open) -> None:

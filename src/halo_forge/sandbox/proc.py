@@ -91,27 +91,48 @@ class WaitMeter:
     """Measures how long a process tree was ready to run but got no CPU (schedstat, second field).
 
     Waiting times are only added up for threads that ran one after the other. Otherwise a tree with parallel threads
-    would collect more waiting time than has elapsed, and could sleep for that long later. Limits: the time that a
-    thread waited after its last measurement is lost, so children that live for a few hundredths of a second are missed.
+    would collect more waiting time than has elapsed, and could sleep for that long later. The processes that serve a
+    job, such as its monitor, take turns with it: the job sleeps while they wait, so their time is added to its own.
+
+    Limits: the time that a thread waited after its last measurement is lost, so children that live for a few hundredths
+    of a second are missed.
     """
 
     longest_s: float = 0.0
+    _started: float = field(default_factory=time.monotonic)
+    _own_s: float = 0.0
     _before: dict[str, float] = field(default_factory=dict)  # thread -> waiting time of the tree before it
+    _of_shared: dict[int, float] = field(default_factory=dict)  # process -> its waiting time at the last measurement
 
     def measure(self, pids: Iterable[int], shared: Collection[int] = ()) -> None:
         """Update `longest_s` with the waiting times of the threads of these processes.
 
         Args:
-            shared: those of `pids` that were started earlier, see `TreeMeter.measure`.
+            shared: those of `pids` that serve the job and were started earlier, see `TreeMeter.measure`.
         """
-        earlier_s, known, self._before = self.longest_s, self._before, {}
+        earlier_s = self._own_s
+        known = self._before
+        self._before = {}
+        serving_s = 0.0
         for pid in pids:
-            for task in _list(f"{_PROC}/{pid}/task"):
-                values = _read(f"{_PROC}/{pid}/task/{task}/schedstat").split()
-                if len(values) == 3:
-                    waited_s = int(values[1]) / 1e9
-                    self._before[task] = known.get(task, earlier_s - waited_s if pid in shared else earlier_s)
-                    self.longest_s = max(self.longest_s, self._before[task] + waited_s)
+            waits = _waiting_times(pid)
+            if pid not in shared:
+                for task, waited_s in waits.items():
+                    self._before[task] = known.get(task, earlier_s)
+                    self._own_s = max(self._own_s, self._before[task] + waited_s)
+            elif waits:
+                waited_s = max(waits.values())
+                serving_s += max(0.0, waited_s - self._of_shared.get(pid, waited_s))
+                self._of_shared[pid] = waited_s
+        # Both may have waited at the same time, and that time has elapsed only once.
+        together_s = min(self.longest_s + self._own_s - earlier_s + serving_s, time.monotonic() - self._started)
+        self.longest_s = max(self._own_s, together_s)
+
+
+def _waiting_times(pid: int) -> dict[str, float]:
+    """How long each thread of a process has waited for a CPU, in seconds."""
+    lines = {task: _read(f"{_PROC}/{pid}/task/{task}/schedstat").split() for task in _list(f"{_PROC}/{pid}/task")}
+    return {task: int(values[1]) / 1e9 for task, values in lines.items() if len(values) == 3}
 
 
 def stat(pid: int) -> Stat | None:

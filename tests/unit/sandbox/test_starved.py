@@ -8,6 +8,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from types import SimpleNamespace
 
 import pytest
 
@@ -82,6 +83,27 @@ def test_what_a_process_that_joined_had_used_and_waited_before_does_not_count() 
         waits.measure([pid], [pid])
         assert waits.longest_s > 0
         assert meter.measure([], [pid]).rss_mb > 1
+
+
+def test_a_job_and_its_monitor_take_turns_so_their_waits_add_up(monkeypatch: pytest.MonkeyPatch) -> None:
+    job, monitor = 1, 2
+    waited = {job: 0.0, monitor: 500.0}
+    clock = [0.0]
+    monkeypatch.setattr(proc, "_waiting_times", lambda pid: {str(pid): waited[pid]})
+    monkeypatch.setattr(proc, "time", SimpleNamespace(monotonic=lambda: clock[0]))
+    meter = proc.WaitMeter(_started=0.0)
+
+    def credit_after(elapsed_s: float, job_s: float, monitor_s: float) -> float:
+        clock[0] += elapsed_s
+        waited[job] += job_s
+        waited[monitor] += monitor_s
+        meter.measure([job, monitor], [monitor])
+        return meter.longest_s
+
+    assert credit_after(0, 0, 0) == 0
+    assert credit_after(10, 4, 5) == 9
+    assert credit_after(10, 10, 10) == 20  # they waited side by side
+    assert credit_after(10, 0, 0) == 20  # the job slept
 
 
 def time_of(pid: int) -> float:

@@ -4,6 +4,9 @@ Adding up a tree of thousands of files takes longer than most commands. So the f
 instead, which costs one system call. The files are added up only if the space that vanished while commands ran could
 have reached the limit. Another process may free space at the same time and hide the growth, so they are also added up
 at intervals of the commands' elapsed time.
+
+A sparse file counts with its whole length, because reading it takes that much memory. The free space does not show it,
+so a small tree is also added up after every command.
 """
 
 from __future__ import annotations
@@ -24,6 +27,7 @@ _BLOCK_BYTES = 512
 _MIN_FILE_BYTES = 4096  # so that the limit also bounds the number of files
 _MIN_INTERVAL_S = 1.0
 _INTERVAL_IN_SCANS = 50  # scans at intervals add at most a fiftieth to the time of commands
+_FEW_FILES = 300  # adding up so many takes about a millisecond
 _CLEAN_UP_BYTES = MEBIBYTE  # what a command may add to a workspace that is already full
 
 
@@ -40,6 +44,7 @@ class DiskGauge(Gauge):
         self._checked_at = time.monotonic()
         self._used = 0  # bytes at the last scan
         self._growth = 0  # bytes that the files may have gained since
+        self._files = 0  # at the last scan
         self._next_scan_s = 0.0  # elapsed time of commands until the next scan
         self._scan()
 
@@ -72,7 +77,8 @@ class DiskGauge(Gauge):
         self._free, self._checked_at = free, now
         # If the workspace was full, the command may have made room, which the free space does not prove.
         was_full = not pids and self._used > self._max_mb * MEBIBYTE
-        if was_full or self._used + self._growth > self._allowed or self._next_scan_s <= 0:
+        is_quick = not pids and self._files < _FEW_FILES
+        if was_full or is_quick or self._used + self._growth > self._allowed or self._next_scan_s <= 0:
             self._scan(pids)
         return self._used > self._allowed
 
@@ -96,7 +102,9 @@ class DiskGauge(Gauge):
         )
         used = sum(map(_size, deleted))
         is_complete = True
+        self._files = 0
         for _, found in walk(self._directory, is_changing=bool(pids)):
+            self._files += 1
             if found is None:
                 is_complete = False
             else:
@@ -109,4 +117,4 @@ class DiskGauge(Gauge):
 
 def _size(found: os.stat_result) -> int:
     names = 1 if stat.S_ISDIR(found.st_mode) else max(1, found.st_nlink)  # hard links share their blocks
-    return max(_MIN_FILE_BYTES, found.st_blocks * _BLOCK_BYTES // names)
+    return max(_MIN_FILE_BYTES, max(found.st_size, found.st_blocks * _BLOCK_BYTES) // names)

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import math
 import os
 import shlex
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from typing import Self
 
 from halo_forge.errors import JudgeError, SandboxError, UserError, quote_path, require_linux
@@ -25,6 +24,8 @@ from halo_forge.sandbox.base import (
     Volume,
     named_tier,
 )
+from halo_forge.sandbox.workspace import arguments
+from halo_forge.sandbox.workspace.arguments import PathName, Paths
 from halo_forge.sandbox.workspace.changes import File, Snapshot
 from halo_forge.sandbox.workspace.files import USER, Files
 from halo_forge.sandbox.workspace.real_paths import RealPaths
@@ -33,7 +34,7 @@ from halo_forge.types import Execution, KilledBy
 PROGRAMS = f"{WORKDIR}/.local/bin"
 """The directory with the links of ``Workspace(programs=...)``. It is first on the default PATH."""
 _BASH = "/bin/bash"
-_SYSTEM = ("bin", "dev", "etc", "lib", "lib32", "lib64", "libx32", "proc", "sbin", "tmp", "usr")
+_MOST_TO_LOAD = 4  # times the disk limit, which commands can overshoot
 _MAX_ARGUMENT_BYTES = 100_000  # the kernel refuses an argument of 128 KiB
 _RUN_PAYLOAD = 'eval "set --; $(/bin/cat <&"$1")"'
 _CANNOT_EXECUTE = 126  # as in a shell
@@ -74,9 +75,9 @@ class Workspace:
         *,
         path: str = "/workspace",
         env: Mapping[str, str] | None = None,
-        read_only: Sequence[Path] = (),
-        hidden: Sequence[Path] = (),
-        programs: Mapping[str, Path] | None = None,
+        read_only: Paths = (),
+        hidden: Paths = (),
+        programs: Mapping[str, PathName] | None = None,
         sandbox: Sandbox | str = AUTO,
         timeout_s: float = 120.0,
         cpu_s: float | None = None,
@@ -86,13 +87,17 @@ class Workspace:
         processes: int = 256,
     ) -> None:
         require_linux()
-        _check_positive(timeout_s=timeout_s, cpu_s=cpu_s, output_bytes=output_bytes)
-        _check_positive(memory_mb=memory_mb, disk_mb=disk_mb, processes=processes)
-        self._read_only = tuple(Path(os.path.abspath(directory)) for directory in read_only)
-        self._hidden = tuple(map(Path, hidden))
-        self.path = _checked_path(path, self._read_only)
-        self._env = _checked_env(env)
-        self._timeout_s, self._cpu_s = timeout_s, cpu_s
+        arguments.check_numbers(timeout_s=timeout_s, cpu_s=timeout_s if cpu_s is None else cpu_s, memory_mb=memory_mb)
+        arguments.check_counts(output_bytes=output_bytes, disk_mb=disk_mb, processes=processes)
+        files = arguments.first_files(files)
+        programs = arguments.programs(programs)
+        self._read_only = arguments.paths("read_only", read_only)
+        self._hidden = arguments.paths("hidden", hidden)
+        self.path = arguments.tree_path(path, self._read_only)
+        self._env = arguments.variables(env)
+        self._timeout_s = timeout_s
+        self._cpu_s = cpu_s
+        self._disk_mb = disk_mb
         self._limits = ResourceLimits(
             cpu_s=0,  # the times and the size of a file are set for each command
             file_mb=0,
@@ -107,7 +112,7 @@ class Workspace:
         with contextlib.ExitStack() as held:
             try:
                 self._open(_opened(sandbox, held), held)
-                self._fill({} if files is None else files, programs or {})
+                self._fill(files, programs)
                 self._measure(disk_mb)
             except OSError as error:
                 reason = f"{error.strerror}: {quote_path(str(error.filename))}" if error.filename else error.strerror
@@ -135,14 +140,12 @@ class Workspace:
         self._paths = RealPaths(self._volume.mounts if self.tier is Tier.UNSAFE else {}, self._read_only)
         self._env = {"PATH": f"{PROGRAMS}:{PATH}", "PWD": self.path, "USER": USER, **self._env}
 
-    def _fill(
-        self, files: Mapping[str, str | bytes | File] | str | os.PathLike[str], programs: Mapping[str, Path]
-    ) -> None:
+    def _fill(self, files: Mapping[str, str | bytes | File] | Path, programs: Mapping[str, Path]) -> None:
         if isinstance(files, Mapping):
             for name, content in files.items():
                 self._put(name, content)
         else:
-            self._files.copy_tree(Path(files).resolve())
+            self._files.copy_tree(files.resolve())
         for name, program in programs.items():
             self._files.link(f"{PROGRAMS}/{name}", str(program))
 
@@ -178,19 +181,25 @@ class Workspace:
         Raises:
             JudgeError: the sandbox itself failed. The command may have run in part, and the files stay.
         """
-        _check_positive(timeout_s=timeout_s, cpu_s=cpu_s, output_bytes=output_bytes)
+        arguments.check_type("command", command, str)
+        arguments.check_type("stdin", stdin, str, bytes)
+        timeout_s = self._timeout_s if timeout_s is None else timeout_s
+        cpu_s = (self._cpu_s or timeout_s) if cpu_s is None else cpu_s
+        output_bytes = self._limits.output_bytes if output_bytes is None else output_bytes
+        arguments.check_numbers(timeout_s=timeout_s, cpu_s=cpu_s)
+        arguments.check_counts(output_bytes=output_bytes)
+        cwd = None if cwd is None else arguments.path_name("cwd", cwd)
         if "\0" in command:  # a model can write this, so it is not the caller's mistake
             return _refused(b"bash: a command cannot contain a NUL byte\n", merge_stderr)
-        timeout_s = timeout_s or self._timeout_s
-        variables = {name: self._paths.to_real(value) for name, value in (self._env | _checked_env(env)).items()}
+        variables = {name: self._paths.to_real(value) for name, value in (self._env | arguments.variables(env)).items()}
         argv, payload = _bash(self._paths.to_real(command), cwd and self._paths.to_real(cwd))
         with self._turn():
             self._gauge.start()
             limits = replace(
                 self._limits,
                 wall_limit_s=timeout_s,
-                cpu_s=cpu_s or self._cpu_s or timeout_s,
-                output_bytes=output_bytes or self._limits.output_bytes,
+                cpu_s=cpu_s,
+                output_bytes=output_bytes,
                 file_mb=self._gauge.file_mb,
             )
             job = Command(
@@ -219,8 +228,10 @@ class Workspace:
         Raises:
             OSError: as `open` does; PermissionError if the path or a link leads elsewhere.
         """
+        if max_bytes not in (None, 0):
+            arguments.check_counts(max_bytes=max_bytes)
         with self._turn():
-            return self._paths.from_real(self._files.read(os.fspath(path), max_bytes))
+            return self._paths.from_real(self._files.read(arguments.path_name("path", path), max_bytes))
 
     def write(self, path: str, content: str | bytes | File) -> None:
         """Create or overwrite a file in the tree or in /tmp, and create the directories above it.
@@ -228,8 +239,9 @@ class Workspace:
         Raises:
             OSError: as for `read`.
         """
+        arguments.check_type("content", content, str, bytes, File)
         with self._turn():
-            self._gauge.add(self._put(path, content))
+            self._gauge.add(self._put(arguments.path_name("path", path), content))
 
     def _put(self, path: str, content: str | bytes | File) -> int:
         """Write a file or a link, and return its size."""
@@ -256,9 +268,25 @@ class Workspace:
 
         Returns:
             Relative path -> the file as it is now, or ``None`` if it was deleted. Sorted, and without any ``.git``.
+
+        Raises:
+            UserError: the included files are far larger than the disk limit, as sparse files can be.
         """
+        if not callable(include):
+            raise UserError(f"include must be a function of a path and a size, not {include!r:.60}")
+        room = _MOST_TO_LOAD * self._disk_mb * 1024**2
+
+        def include_within_limit(path: str, size: int) -> bool:
+            nonlocal room
+            if not include(path, size):
+                return False
+            room -= size
+            if room < 0:
+                raise UserError(f"the changed files are far larger than {self._disk_mb} MB; give changes() a filter")
+            return True
+
         with self._turn():
-            changes = self._base.changes(include)
+            changes = self._base.changes(include_within_limit)
         return {path: file and self._without_real_paths(file) for path, file in changes.items()}
 
     def changed_sizes(self) -> dict[str, int | None]:
@@ -293,10 +321,10 @@ class Workspace:
 def _opened(sandbox: Sandbox | str, held: contextlib.ExitStack) -> Sandbox:
     from halo_forge.sandbox.registry import open_sandbox  # needs Linux
 
-    if not isinstance(sandbox, str):
+    if not isinstance(sandbox, str) and hasattr(sandbox, "open_session"):
         return sandbox
     names = (*SANDBOX_NAMES, Tier.UNSAFE.value)
-    if sandbox not in names:
+    if not isinstance(sandbox, str) or sandbox not in names:
         raise UserError(f"there is no sandbox {sandbox!r}; give one of {', '.join(names)}")
     return held.enter_context(contextlib.closing(open_sandbox(unsafe=sandbox == Tier.UNSAFE, tier=named_tier(sandbox))))
 
@@ -320,32 +348,3 @@ def _refused(message: bytes, merge_stderr: bool) -> Execution:
 
 def _encoded(content: str | bytes) -> bytes:
     return content.encode(errors="replace") if isinstance(content, str) else content  # JSON allows lone surrogates
-
-
-def _check_positive(**limits: float | None) -> None:
-    for name, value in limits.items():
-        if value is not None and not 0 < value < math.inf:
-            raise UserError(f"{name} must be a finite number above 0, not {value!r}")
-
-
-def _checked_env(env: Mapping[str, str] | None) -> dict[str, str]:
-    for name, value in (env or {}).items():
-        if not name or "=" in name or "\0" in name + value:
-            raise UserError(f"{name!r} can't be set as an environment variable")
-    return dict(env or {})
-
-
-def _checked_path(path: str, read_only: Sequence[Path]) -> str:
-    tree = PurePosixPath(path)
-    if tree.root != "/" or not tree.name or ".." in tree.parts or tree.parts[1] in _SYSTEM:
-        raise UserError(f"the workspace can't be at {path!r}; give an absolute path of its own, such as /workspace")
-    for directory in read_only:
-        if directory.is_relative_to(tree) or tree.is_relative_to(directory) or directory == Path(WORKDIR):
-            raise UserError(
-                f"{quote_path(str(directory))} can't be read-only, because it overlaps {tree} or is {WORKDIR}"
-            )
-        if directory.parent == Path(WORKDIR) and directory.is_symlink():  # commands could replace it
-            raise UserError(f"{quote_path(str(directory))} can't be shown in the workspace; name the link's target")
-        if not os.path.lexists(directory):
-            raise UserError(f"{quote_path(str(directory))} can't be shown in the workspace, because it does not exist")
-    return str(tree)
