@@ -18,6 +18,8 @@ from pathlib import Path
 
 from platformdirs import user_cache_path
 
+from halo_forge._util.cache_parts import PARTS
+
 SIZE_FILE = ".size"  # in a directory that is too large to measure often: its size in bytes
 _POLL_S = 0.1
 _INCOMPLETE = "making-"  # prefix of a directory that is not complete yet
@@ -29,10 +31,16 @@ def cache_root() -> Path:
     return user_cache_path("halo-forge")
 
 
+def part_directory(part: str) -> Path:
+    """The directory of one of the cache's `PARTS`, whether it exists or not."""
+    assert part in PARTS, f"add {part} to the cache's parts"
+    return cache_root() / part
+
+
 def cache_path(kind: str, key: object, name: str = "") -> Path:
     """The path of the cached directory for `key`, whether it exists or not."""
     digest = hashlib.sha256(repr(key).encode()).hexdigest()[:32]
-    return cache_root() / kind / (f"{name}-{digest}" if name else digest)
+    return part_directory(kind) / (f"{name}-{digest}" if name else digest)
 
 
 def cached_directory(
@@ -45,7 +53,7 @@ def cached_directory(
     """The cached directory for `key`, created with `fill` if it is missing. Its mtime is the time of its last use.
 
     Args:
-        kind: the subdirectory of the cache that holds directories of this kind.
+        kind: the part of the cache that holds directories of this kind.
         key: everything that determines the content. Its `repr` is hashed.
         fill: fills an empty directory. Its exceptions are passed on, except `OSError`.
         on_error: returns the exception to raise for an `OSError`, given the cache directory and that error.

@@ -18,7 +18,7 @@ from dataclasses import asdict, dataclass, field
 from functools import cached_property
 from pathlib import Path
 
-from halo_forge._util.cache import cache_path, cached_directory, exclusively, remove_directory
+from halo_forge._util.cache import cache_path, cached_directory, exclusively, part_directory, remove_directory
 from halo_forge.errors import UserError, quote
 
 _KIND = "dependencies"
@@ -102,7 +102,7 @@ class Dependency:
 
 def root() -> Path:
     """The directory that holds all dependencies, whether it exists or not."""
-    return cache_path(_KIND, None).parent.resolve()
+    return part_directory(_KIND).resolve()
 
 
 def installed() -> dict[str, str]:

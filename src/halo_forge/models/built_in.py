@@ -14,8 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from platformdirs import user_cache_path
-
+from halo_forge._util.cache import part_directory
 from halo_forge.errors import Cancelled, ModelError, first_line
 
 _SAFETENSORS = "model.safetensors"
@@ -72,7 +71,7 @@ MODELS: Mapping[str, BuiltInModel] = {
 
 def cache_directory() -> Path:
     """The directory for downloaded weights (XDG_CACHE_HOME is honoured)."""
-    return user_cache_path("halo-forge") / "models"
+    return part_directory("models")
 
 
 def cached(model: BuiltInModel) -> Path | None:

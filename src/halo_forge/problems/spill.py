@@ -15,7 +15,7 @@ from dataclasses import dataclass, fields
 from functools import partial
 from typing import IO, Any
 
-from halo_forge._util.cache import cache_path
+from halo_forge._util.cache import part_directory
 from halo_forge._util.lru import LruCache
 from halo_forge.errors import ProblemFileError
 from halo_forge.types import Problem, TestStyle
@@ -49,7 +49,7 @@ class Spill:
         return stored
 
     def _append(self, content: bytes) -> _OnDisk:
-        directory = cache_path("tests", None).parent
+        directory = part_directory("tests")
         try:
             if self._file is None or self._load is None:
                 directory.mkdir(parents=True, exist_ok=True)

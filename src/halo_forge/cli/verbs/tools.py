@@ -178,7 +178,7 @@ class CacheOptions(Options):
         typer.Option(
             "--clear",
             metavar="PART",
-            help="Remove a part, such as swe-bench; repeatable. 'all' is every part except unpacked and datasets.",
+            help="Remove a part, such as swe-bench; repeatable. 'all' is every part that can be made again.",
         ),
     ] = None
 

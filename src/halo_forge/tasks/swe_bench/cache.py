@@ -22,6 +22,7 @@ from halo_forge._util.cache import (
     exclusively,
     free_bytes,
     lock_directory,
+    part_directory,
 )
 from halo_forge.errors import UserError, quote
 
@@ -40,7 +41,7 @@ class CacheError(UserError):
 
 def root() -> Path:
     """The directory of all entries, whether it exists or not."""
-    return cache_path(KIND, None).parent.resolve()
+    return part_directory(KIND).resolve()
 
 
 def entry(name: str, key: object) -> Path:

@@ -1,0 +1,24 @@
+"""Writes the manual's page on the cache, from the list of its parts."""
+
+from __future__ import annotations
+
+from halo_forge._util.cache_parts import PARTS
+
+_START = """\
+# The cache
+
+The cache is `~/.cache/halo-forge/`, or the same name below `XDG_CACHE_HOME`. `halo-forge cache` shows the size of each
+part. `--clear PART` deletes the entries of one part that are not in use, and `--clear all` those of every part that can
+be made again. "Oldest" means least recently used.
+
+| part | holds | removed automatically | `--clear all` keeps it, because |
+|---|---|---|---|
+"""
+
+
+def page() -> str:
+    """The page as Markdown."""
+    rows = (
+        f"| `{name}` | {part.holds} | {part.removal} | {part.kept_because or ''} |\n" for name, part in PARTS.items()
+    )
+    return _START + "".join(rows)
