@@ -91,4 +91,4 @@ $(VENV)/installed-engines: pyproject.toml constraints.txt | $(BIN)/pip
 	@touch $(VENV)/installed $(VENV)/installed-dev $@
 
 clean:
-	rm -rf $(VENV) .mypy_cache .pytest_cache .ruff_cache .hypothesis
+	rm -rf $(VENV) .cache .mypy_cache .pytest_cache .ruff_cache .hypothesis

@@ -20,7 +20,9 @@ from support.fixtures_models import (
     thinking_directory,
     thinking_file,
 )
+from support.weights import use_the_clones_cache
 
+use_the_clones_cache()
 wait_briefly()  # before torch is loaded: several workers share the processors
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # commands are started by the hundred: to compile them once will do
 

@@ -42,6 +42,8 @@ _LOAD, _EQUAL, _ANY_BIT, _RETURN, _ALLOW, _ERRNO = 0x20, 0x15, 0x45, 0x06, 0x7FF
 _PR_SET_SECCOMP, _PR_CAPBSET_DROP = 22, 24
 _SIOCSIFFLAGS, _IFF_UP = 0x8914, 1
 _UNSHARE = ("unshare", "--mount", "--pid", "--net", "--ipc", "--uts", "--fork", "--kill-child", "--mount-proc")
+_CLONE_DIRECTORY = Path(__file__).resolve().parents[2]
+_EMPTIED = ("/tmp", "/var/tmp", "/dev/shm", "/run")
 _UID_SLOTS = Path("/run/halo-forge/slots")
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -61,14 +63,25 @@ def in_container(row: str, *command: str | Path) -> list[str]:
 
 
 def _set_up_machine() -> None:
+    # The clone and its Python may lie in a directory that is emptied below, so they are opened first.
+    needed = {Path(path).resolve() for path in (_CLONE_DIRECTORY, Path(sys.executable).parents[1], sys.base_prefix)}
+    covered = {path: os.open(path, os.O_PATH) for path in sorted(needed) if any(map(path.is_relative_to, _EMPTIED))}
     for name in ("/usr", "/etc", "/var", "/home", "/opt", "/root", "/proc/sys"):
         if os.path.isdir(name):
             subprocess.run(["mount", "--rbind", "-o", "ro", name, name], check=True)
-    for name in ("/tmp", "/var/tmp", "/dev/shm", "/run"):
-        if not any(Path(needed).is_relative_to(name) for needed in (__file__, sys.prefix)):
-            subprocess.run(["mount", "-t", "tmpfs", "tmpfs", name], check=True)
+    for name in _EMPTIED:
+        subprocess.run(["mount", "-t", "tmpfs", "tmpfs", name], check=True)
+    for place, fd in covered.items():
+        _show(fd, place, "-o", "ro")
+    os.chdir(_CLONE_DIRECTORY)  # the earlier directory may be one of the real /tmp
     with socket.socket() as any_socket:
         fcntl.ioctl(any_socket, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))
+
+
+def _show(fd: int, place: Path, *options: str) -> None:
+    """Mount the directory that process 1 has open as `fd` at `place`."""
+    place.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["mount", "--no-canonicalize", "--bind", *options, f"/proc/1/fd/{fd}", place], check=True)
 
 
 def _restrict(row: Row) -> None:
@@ -103,8 +116,7 @@ def _be_process_1(row: Row, command: list[str]) -> None:
     home.mkdir(mode=0o700)
     os.chown(home, row.uid, row.uid)
     for place, fd in shared.items():
-        place.mkdir(parents=True, exist_ok=True)
-        subprocess.run(["mount", "--no-canonicalize", "--bind", f"/proc/1/fd/{fd}", place], check=True)
+        _show(fd, place)
     env = {**os.environ, "TMPDIR": "/tmp", "XDG_CACHE_HOME": str(home)}
     if row.uid:
         env["HOME"] = str(home)
