@@ -18,7 +18,7 @@ be made again. "Oldest" means least recently used.
 
 def page() -> str:
     """The page as Markdown."""
-    rows = (
-        f"| `{name}` | {part.holds} | {part.removal} | {part.kept_because or ''} |\n" for name, part in PARTS.items()
-    )
-    return _START + "".join(rows)
+    page = _START
+    for name, part in PARTS.items():
+        page += f"| `{name}` | {part.holds} | {part.removal} | {part.kept_because or ''} |\n"
+    return page

@@ -53,7 +53,7 @@ OF_THE_SYSTEM = {
     "many processes.",
 }
 OF_LIBRARIES = {
-    "XDG_CACHE_HOME": "The parent directory of halo-forge's [cache](commands.md#the-cache); by default `~/.cache`.",
+    "XDG_CACHE_HOME": "The parent directory of halo-forge's [cache](cache.md); by default `~/.cache`.",
     "HF_HOME": "The directory in which models and data sets from the Hugging Face hub are stored.",
     "HF_HUB_CACHE": "The directory for downloads from the hub, if the downloads should not be in `HF_HOME`.",
     "HF_TOKEN": "The access token for private models and data sets on the hub.",
