@@ -13,7 +13,7 @@ from halo_forge.errors import SampleFileError, UserError
 from halo_forge.events import Listener, Note
 from halo_forge.problems.samples import raw_samples, read_samples
 from halo_forge.runs.counts import Counts
-from halo_forge.runs.identity import FORMAT, stored_settings
+from halo_forge.runs.identity import predates_format_3, stored_settings
 from halo_forge.runs.inputs import ChosenProblems
 from halo_forge.runs.judging import Judging, Work
 from halo_forge.runs.outputs import result_file, to_human_eval
@@ -37,7 +37,7 @@ class FromFile:
         self.output = result_file(spec.output, chosen.run_name(stem(self._path)))
         self._files = RunFiles.of(self.output)
         self._stored = None if spec.fresh else read_identity(self._files)
-        self._is_earlier = self._stored is not None and self._stored.get("format") != FORMAT
+        self._is_earlier = predates_format_3(self._stored)
         self._counted = self._counted_before() or CountedSamples.count(self._path, self._problems)
         if Path(self._path).resolve() in {path.resolve() for path in self._files.all()}:
             raise UserError(f"{self._path} is among the files of the result {self.output}; give another --output")

@@ -21,7 +21,7 @@ from halo_forge.store import RunStore
 from halo_forge.store.identity import differences
 from halo_forge.types import JSONObject, Limits, Problem
 
-FORMAT = 3  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier`
+FORMAT = 4  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier`
 _VERSION = re.compile(r"(\S+ )?v?\d\S*")
 # Runs with Ollama's models from other registries were stored as those of an unknown server.
 _MAY_BE_OLLAMA = ("server: Ollama", "server: unknown")
@@ -37,6 +37,11 @@ def stored_settings(settings: JSONObject, problems: ProblemSet) -> JSONObject:
     """The settings that a run stores, made from the `settings` that its result shows."""
     rest = {name: value for name, value in settings.items() if name not in _MAY_CHANGE}
     return {"format": FORMAT, **rest, "problems": {"name": problems.name, **problem_hashes(problems)}}
+
+
+def predates_format_3(stored: JSONObject | None) -> bool:
+    """Whether a stored run is from a version that also read files of samples, and split sets, in another way."""
+    return stored is not None and stored.get("format") in (None, 2)
 
 
 def problem_hashes(problems: ProblemSet) -> dict[str, dict[str, str]]:

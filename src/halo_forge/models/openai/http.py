@@ -47,6 +47,7 @@ _log = logging.getLogger(__name__)
 
 _CONNECT_S = 10.0
 _FAILURES_BEFORE_WARNING = 3  # failures of one request before a warning is logged
+ANTHROPIC_HOST = "api.anthropic.com"
 _ANTHROPIC_VERSION = "2023-06-01"
 _STREAMS = ("text/event-stream", "application/x-ndjson")  # OpenAI's and Ollama's
 
@@ -201,7 +202,8 @@ class ServerClient:
         bearer = {} if self._key is None else {"Authorization": f"Bearer {self._key}"}
         if not as_anthropic:
             return bearer
-        return {**bearer, "anthropic-version": _ANTHROPIC_VERSION, "x-api-key": self._key or ""}
+        own = {"anthropic-version": _ANTHROPIC_VERSION, "x-api-key": self._key or ""}
+        return own if self.host == ANTHROPIC_HOST else bearer | own  # other servers may read only the usual header
 
     async def _send(self, url: str, body: JSONObject | None, headers: dict[str, str], reader: Reader[T]) -> T:
         """Send a request once, without retries, and parse the reply with `reader`."""

@@ -21,7 +21,7 @@ from halo_forge.errors import EngineError, ModelError, did_you_mean
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.openai.address import API_KEY, Address
 from halo_forge.models.openai.failures import RequestRejected, count_in
-from halo_forge.models.openai.http import ServerClient
+from halo_forge.models.openai.http import ANTHROPIC_HOST, ServerClient
 from halo_forge.models.openai.kinds import FEW_TOKENS, KINDS, LLAMACPP, OLLAMA, OTHER, Api, ServedModel
 from halo_forge.models.openai.reply import ReplyReader
 from halo_forge.types import JSONObject, PromptStyle
@@ -33,14 +33,8 @@ NOT_FOUND = (404, 405, 501)
 _UNAUTHORIZED = (401, 403)
 _NO_VALID_KEY, _PAYMENT_REQUIRED = 401, 402
 _ANSWER_ANY_NAME = (LLAMACPP.owned_by, "organization_owner", "koboldcpp")  # the second is LM Studio
-_SERVER_KEYS = (
-    "id",
-    "owned_by",
-    "type",
-    "display_name",
-    "top_provider",
-)  # keys of a listed model that show the kind of server
-_ANTHROPIC_HOST = "api.anthropic.com"
+# The keys of a listed model that show the kind of server.
+_SERVER_KEYS = ("id", "owned_by", "type", "display_name", "top_provider")
 _OPENROUTER_HOST = "openrouter.ai"
 _OLLAMA_FREES_ITS_SLOT = (0, 33)  # the first version that does so after an error of its parser
 _UNLOAD_POLLS, _UNLOAD_POLL_S = 100, 0.1
@@ -179,7 +173,7 @@ async def _described(client: ServerClient, card: Mapping[str, Any], cards: Seque
         has_ollama_api=version is not None,
         ollama_version=None if version is None else tuple(map(int, re.findall(r"\d{1,9}", str(version)))),
         chat_template=template if isinstance(template, str) else None,
-        is_anthropic=is_anthropics_card or client.host == _ANTHROPIC_HOST,
+        is_anthropic=is_anthropics_card or client.host == ANTHROPIC_HOST,
         is_openrouter="top_provider" in card or f".{client.host}".endswith(f".{_OPENROUTER_HOST}"),
         slots=count_in(props, "total_slots") or None,
     )

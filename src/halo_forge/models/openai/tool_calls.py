@@ -48,9 +48,7 @@ class _Chunks:
             found = _objects_in(pieces[-1])  # each chunk has all the arguments so far
         if found is None:
             return None
-        distinct = [
-            one for one, _ in groupby(filter(None, found))
-        ]  # without repeats, and without `{}` as a placeholder
+        distinct = [one for one, _ in groupby(filter(None, found))]  # without repeats, or `{}` as a placeholder
         return None if len(distinct) > max(1, len(self.names)) else distinct or [{}]
 
 

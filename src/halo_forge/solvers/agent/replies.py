@@ -59,9 +59,8 @@ def step_of(reply: Reply, config: AgentConfig, number: int, variables: Mapping[s
     )
     echo = _encodable(reply.echo or {})
     if error is None:
-        if (
-            thoughts and reply.tool_calls
-        ):  # the server has its thinking in the text, as MiniMax does, and wants it there
+        # A server that has the thinking in the text, as MiniMax does, wants it back there.
+        if thoughts and reply.tool_calls:
             echo["content"] = _encodable(reply.text)
         return replace(step, calls=calls, echo=echo if calls and echo else None)
     message = config.render(
