@@ -74,7 +74,7 @@ def test_texts_of_problems_that_are_asked_for_later_are_kept_too(old: CommandLin
 def test_a_run_of_format_3_whose_tolerance_was_missed_is_judged_again(halo: CommandLine) -> None:
     row = {"id": "third", "question": "Print a third, accurate to 1e-2.", "language": "python"}
     row |= {"input_output": {"inputs": [""], "outputs": ["0.333333"]}}
-    halo.write("answers.jsonl", {"task_id": "third", "solution": "print(0.33)"})
+    halo.write("answers.jsonl", {"problem_id": "third", "text": "print(0.33)"})
     run = ("benchmark", "run", "-m", "scripted:answers.jsonl", "-p", "set.jsonl", "-n", "1", "-o", "r.json")
     halo.write("set.jsonl", row | {"tolerance": 1e-6})  # what those versions made of the row
     assert (halo(*run).status, halo.json("r.json")["passed"]) == (0, 0)

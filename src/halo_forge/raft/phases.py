@@ -26,7 +26,7 @@ from halo_forge.raft.plan import CyclePaths, Plan, Sampling
 from halo_forge.raft.teacher import Teacher
 from halo_forge.raft.training import ADAPTER, FIGURES, FINAL_MODEL, Job, Step, TrainSettings
 from halo_forge.runs.child import execute_in_child
-from halo_forge.runs.identity import predates_format_3
+from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import read_identity
@@ -180,7 +180,7 @@ class Runner:
             Cancelled: the run was stopped.
         """
         stored_identity = read_identity(RunFiles.of(output))
-        rejudge = self.rejudges_earlier and predates_format_3(stored_identity)
+        rejudge = self.rejudges_earlier and stored_identity is not None and stored_identity.get("format") != FORMAT
         if rejudge:
             output.unlink(missing_ok=True)  # otherwise the phase would look complete if it is interrupted
         if is_complete(output, partly=partly):

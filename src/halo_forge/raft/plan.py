@@ -16,9 +16,10 @@ from halo_forge.raft.enums import Control
 from halo_forge.raft.select import Rules
 from halo_forge.raft.teacher import Teacher
 from halo_forge.raft.training import ADAPTER, FIGURES, FINAL_MODEL, TrainSettings
+from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles, files
-from halo_forge.store.identity import differences
+from halo_forge.store.identity import differences, read_identity
 from halo_forge.store.lines import decode_line, encode_document, encode_line, read_lines
 from halo_forge.types import JSONObject
 
@@ -191,7 +192,10 @@ class RunPaths:
             if not self.plan.exists():
                 self._refuse_other_files()
             elif not fresh and "common" not in (stored := self._stored_plan()):  # `claim` converts an earlier format
-                self._has_changed(stored, plan.identity() | ({} if knows_base else {"base": stored["base"]}))
+                wanted = plan.identity() | ({} if knows_base else {"base": stored["base"]})
+                if self._may_be_read_differently(stored, wanted):
+                    stored["hashes"] = wanted["hashes"]
+                self._has_changed(stored, wanted)
 
     def _refuse_other_files(self) -> None:
         """Refuse a directory that has run files but no plan, because those files would be mistaken for this run's."""
@@ -211,9 +215,19 @@ class RunPaths:
         stored = self._stored_plan()
         if "common" in stored:
             stored = self._with_corrected_problems(_in_current_format(stored), wanted)
+        elif self._may_be_read_differently(stored, wanted):
+            stored = self._with_corrected_problems(stored, wanted)
+            files.atomic_write(self.plan, [encode_document(stored)])  # the phases will soon have the current format
         if self._has_changed(stored, wanted):
             self._forget_untrained_selections(stored["cycles"])
             files.atomic_write(self.plan, [encode_document(wanted)])
+
+    def _may_be_read_differently(self, stored: JSONObject, wanted: JSONObject) -> bool:
+        """Whether the same problems have other hashes now, in a run that an earlier version started."""
+        if stored["hashes"] == wanted["hashes"] or any(stored[part] != wanted[part] for part in _PARTS):
+            return False
+        first_phases = (read_identity(RunFiles.of(path)) for path in (self.baseline, self.cycle(1).samples))
+        return any(identity is not None and identity.get("format") != FORMAT for identity in first_phases)
 
     def _has_changed(self, stored: JSONObject, wanted: JSONObject) -> bool:
         """Whether settings have changed. Raises `StoreError` if the run cannot continue with them."""

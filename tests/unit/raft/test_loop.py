@@ -25,6 +25,7 @@ from halo_forge.raft.plan import Plan, RunPaths, Sampling
 from halo_forge.raft.summary import strict_counts
 from halo_forge.raft.training import TrainSettings
 from halo_forge.result import Result
+from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.store import JudgedSample, Times
 from halo_forge.store.lines import encode_judged
@@ -232,6 +233,24 @@ def test_what_decides_nothing_may_always_change(tmp_path: Path, tokens: int, sam
     now = replace(PLAN, limit=None, settings=RunSettings(max_tokens=tokens, hardware_metrics=False, **shared))
     with nullcontext() if same else pytest.raises(StoreError, match=r"\(max_tokens: 9 there, 8 now\)"):
         place.claim(now)
+
+
+def test_only_an_earlier_versions_run_resumes_when_its_problems_get_other_hashes(tmp_path: Path) -> None:
+    place = begun(tmp_path, done=1)
+    baseline = tmp_path / "baseline.run.json"
+    corrected = replace(PLAN, hashes=("read", "differently", "now"))
+    baseline.write_text(json.dumps({"format": FORMAT}))
+    with pytest.raises(StoreError, match="other settings"):
+        place.check(corrected, knows_base=True, fresh=False)
+
+    baseline.write_text(json.dumps({"format": 3}))
+    place.check(corrected, knows_base=True, fresh=False)
+    place.claim(corrected)
+    assert place.corrected.exists()
+
+    baseline.write_text(json.dumps({"format": FORMAT}))  # it was judged again
+    place.check(corrected, knows_base=True, fresh=False)
+    assert json.loads(place.plan.read_text())["hashes"] == list(corrected.hashes)
 
 
 @pytest.mark.parametrize("name", ["baseline.json", "cycle_7", "sham"])
