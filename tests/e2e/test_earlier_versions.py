@@ -1,4 +1,4 @@
-"""Half-done runs that the released commits made of files which they read wrongly: their texts are judged again."""
+"""Half-done runs that the released commits made. Where they read a file wrongly, its texts are judged again."""
 
 from __future__ import annotations
 
@@ -11,8 +11,10 @@ from pathlib import Path
 import pytest
 
 from e2e.conftest import Answer, CommandLine
+from support.agents import is_probe, scripted, step_number
+from support.serving import serving
 
-FIRST, SECOND = "240e8ef", "19019d6"
+FIRST, SECOND, THIRD, FOURTH = "240e8ef", "19019d6", "aed6375", "a877dbe6"
 AGAIN = "the stored samples are judged again"
 
 
@@ -28,7 +30,7 @@ def old(halo: CommandLine) -> CommandLine:
         path.write_text(json.dumps(settings))
     for path in halo.directory.glob("*/*.samples.jsonl"):  # to tell stored texts from those that are generated anew
         name = str(path.relative_to(halo.directory))
-        if "score" not in name:
+        if "score" not in name and "agent" not in name:
             halo.write(name, *({**line, "text": f"{line['text']}  # stored"} for line in halo.lines(name)))
     return halo
 
@@ -61,6 +63,27 @@ def test_the_run_goes_on(old: CommandLine, commit: str, file: str) -> None:
     assert AGAIN in answer.err
     assert_whole(old, f"{commit}/{file.partition('.')[0]}")
     assert AGAIN not in go_on(old, commit, file).err
+
+
+@pytest.mark.parametrize("commit", [THIRD, FOURTH])
+def test_a_run_that_read_its_problems_rightly_keeps_its_verdicts(old: CommandLine, commit: str) -> None:
+    answer = go_on(old, commit, "stdin.jsonl")
+    assert answer.status == 0, answer.err
+    assert AGAIN not in answer.err
+    assert_whole(old, f"{commit}/stdin")
+
+
+@pytest.mark.slow
+def test_an_agents_run_resumes_in_the_middle_of_an_episode(old: CommandLine) -> None:
+    """Episode a has passed, and b was taken as finished after an empty reply. c has three steps, one a format error."""
+    output = f"{FOURTH}/agent.json"
+    with serving(scripted({"[c]": ["", "", "", "cat /tmp/mark"]}), context=40_000) as server:
+        answer = old("benchmark", "run", "--agent", "-m", server.url, "-p", "projects.jsonl", "-o", output)
+    assert answer.status == 0, answer.err
+    assert [step_number(one.body) for one in server.asked if not is_probe(one.body)] == [3, 4]
+    lines = {line["problem_id"]: line for line in old.lines(f"{FOURTH}/agent.samples.jsonl")}
+    assert {name: line["outcome"] for name, line in lines.items()} == {"a": "accepted", "b": "no_code", "c": "accepted"}
+    assert lines["c"]["episode"]["steps"][3]["calls"][0]["output"] == "exit status 0\nonce\n"
 
 
 @pytest.mark.parametrize("commit", [FIRST, SECOND])
