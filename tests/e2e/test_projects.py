@@ -15,6 +15,7 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.projects import tree
 from halo_forge.raft.execute import _choose_problems
 from halo_forge.raft.spec import RaftSpec
+from support.agents import project
 
 EXAMPLE = Path(__file__).parents[2] / "examples/project"
 RECORD = json.loads((EXAMPLE / "problems.jsonl").read_text())
@@ -42,6 +43,16 @@ def test_the_example_is_scored_with_its_rate_of_bad_edits(halo: CommandLine) -> 
     assert (result["bad_edit_rate"], result["compile_rate"]) == (0.25, 0.5)
     assert "bad edits" in done.out
     assert [caveat["kind"] for caveat in result["caveats"]] == ["in_process"]
+
+
+def test_a_preds_json_is_scored_for_a_project(halo: CommandLine) -> None:
+    fix = "--- a/twice.py\n+++ b/twice.py\n@@ -1,2 +1,2 @@\n def twice(n):\n-    return n - n + 1\n+    return 2 * n\n"
+    halo.write("problems.jsonl", project("a"), project("b"))
+    predictions = {name: {"instance_id": name, "model_patch": patch} for name, patch in (("a", fix), ("b", ""))}
+    (halo.directory / "preds.json").write_text(json.dumps(predictions, indent=2))
+    done = halo("benchmark", "score", "preds.json", "--prompts", "problems.jsonl", "--output", "r.json")
+    assert done.status == 0, done.err
+    assert halo.json("r.json")["outcomes"] == {"accepted": 1, "no_code": 1}
 
 
 @pytest.mark.parametrize("is_allowed", [False, True])
