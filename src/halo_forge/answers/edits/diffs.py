@@ -14,14 +14,24 @@ from dataclasses import replace
 from halo_forge.answers.edits.changes import Hunk, Patch
 
 _NO_FILE = "/dev/null"
-_NUMBERS = re.compile(r"@@+ *-(?P<line>\d{1,9})(?:,(?P<old>\d{1,9}))? +\+\d{1,9}(?:,(?P<new>\d{1,9}))?")
+# The header of a hunk: "@@ -line,old +7,new @@ heading", where old and new count lines and may be left out.
+_NUMBERS = re.compile(
+    r"@@+ *-(?P<line>\d{1,9})(?:,(?P<old>\d{1,9}))?"  # before the change
+    r" +\+\d{1,9}(?:,(?P<new>\d{1,9}))?"  # after it
+)
 _HEADING = re.compile(r"@@+(?:[^@]*+@@+)?(.*)")
 _HUNK = re.compile(r"@@(?:\s|$|-\d)")  # not a class variable of Ruby
+# "diff --git a/old b/new", whose paths may have spaces and quotes, or "diff --git old new"
 _GIT = re.compile(r'diff --git (?:"?a/.*? (?P<prefixed>"?b/.*)|\S+ (?P<plain>\S+))')
+# The lines that git writes between that one and the first hunk
 _GIT_DETAIL = re.compile(
-    r"index \w+\.\.|(?:old|new|new file|deleted file) mode |(?:dis)?similarity index |(?:rename|copy) (?:from|to) "
+    r"index \w+\.\."
+    r"|(?:old|new|new file|deleted file) mode "
+    r"|(?:dis)?similarity index "
+    r"|(?:rename|copy) (?:from|to) "
     r"|Binary files |GIT binary patch"
 )
+# The start of a header line -> what the diff does to the file, in the words of a message
 _UNSUPPORTED = {
     "deleted file": "deletes",
     "new file mode 120000": "makes a symbolic link of",
@@ -34,7 +44,11 @@ _UNSUPPORTED = {
     "*** Move to": "renames",
 }
 _PATCH_FILE = re.compile(r"\*\*\* (?P<action>Add|Update|Delete) File: *(?P<name>.+)")
-_BEGIN, _END, _END_OF_FILE = "*** Begin Patch", "*** End Patch", "*** End of File"
+_BEGIN = "*** Begin Patch"
+_END = "*** End Patch"
+_END_OF_FILE = "*** End of File"
+_FENCES = ("```", "~~~")
+_LOOKS_LIKE_PATH = re.compile(r"\w[./]\w")
 _CHANGED = re.compile(r"\+|-(?! \S|--|$)")  # not an item of a list, or a rule
 _LOOKAHEAD = 20  # lines
 _LONGEST_HEADER = 1000  # characters
@@ -51,37 +65,64 @@ def end_of_diff(lines: Sequence[str], start: int) -> int:
     """The index of the line after the diff that starts at `start`, in a text that may continue with prose."""
     at = start
     while at < len(lines) and not lines[at].startswith(_END):
-        line = lines[at]
-        if (end := _counted_end(lines, at)) is not None:
-            at = end
-            following = next((index for index in range(end, len(lines)) if lines[index].strip()), None)
-            if following is None or not (starts_diff(lines, following) or _CHANGED.match(lines[following])):
+        end = _counted_end(lines, at)
+        if end is not None:
+            if not _continues_at(lines, end):
                 return end
-        elif line[:1] in " +-\\" or line.startswith("*** ") or starts_diff(lines, at) or _GIT_DETAIL.match(line):
+            at = end
+        elif _is_diff_line(lines, at):
             at += 1
-        elif not line.startswith(("```", "~~~")) and _is_followed_by_change(lines, at):
+        elif not lines[at].startswith(_FENCES) and _is_followed_by_change(lines, at):
             at += 1  # context that has lost its space
         else:
             return at
     return min(at + 1, len(lines))
 
 
+def _continues_at(lines: Sequence[str], start: int) -> bool:
+    """Whether the next line that is not blank is a header or a changed line."""
+    for at in range(start, len(lines)):
+        if lines[at].strip():
+            return starts_diff(lines, at) or _CHANGED.match(lines[at]) is not None
+    return False
+
+
+def _is_diff_line(lines: Sequence[str], at: int) -> bool:
+    line = lines[at]
+    if _is_hunk_line(line) or line.startswith("*** "):
+        return True
+    return starts_diff(lines, at) or _GIT_DETAIL.match(line) is not None
+
+
+def _is_hunk_line(line: str) -> bool:
+    """Whether a line is context, a change, or the note on a missing newline. An empty line counts as context."""
+    return line[:1] in " +-\\"
+
+
 def _counted_end(lines: Sequence[str], header: int) -> int | None:
     """The index after the hunk with this header, according to its line counts; ``None`` if they are wrong."""
     if (numbers := _NUMBERS.match(lines[header])) is None:
         return None
-    old, new, at = int(numbers["old"] or 1), int(numbers["new"] or 1), header + 1
-    while at < len(lines) and lines[at][:1] in " +-\\" and (old > 0 or new > 0 or lines[at].startswith("\\")):
-        old -= lines[at][:1] in " -"
-        new -= lines[at][:1] in " +"
+    old_left = int(numbers["old"] or 1)
+    new_left = int(numbers["new"] or 1)
+    at = header + 1
+    while at < len(lines) and _is_hunk_line(lines[at]):
+        sign = lines[at][:1] or " "
+        if old_left <= 0 and new_left <= 0 and sign != "\\":
+            break
+        if sign in " -":
+            old_left -= 1
+        if sign in " +":
+            new_left -= 1
         at += 1
-    continues = at < len(lines) and lines[at].startswith((" ", "+", "-")) and not _names_files(lines, at)
-    return at if old == new == 0 and not continues else None
+    if at < len(lines) and lines[at].startswith((" ", "+", "-")) and not _names_files(lines, at):
+        return None  # the hunk is longer than its header says
+    return at if old_left == new_left == 0 else None
 
 
 def _is_followed_by_change(lines: Sequence[str], at: int) -> bool:
     for index in range(at + 1, min(at + _LOOKAHEAD, len(lines))):
-        if not lines[index] or lines[index].startswith(("```", "~~~")) or starts_diff(lines, index):
+        if not lines[index] or lines[index].startswith(_FENCES) or starts_diff(lines, index):
             return False
         if _CHANGED.match(lines[index]):
             return True
@@ -92,9 +133,15 @@ def _names_files(lines: Sequence[str], at: int) -> bool:
     """Whether two lines are the ``---`` and ``+++`` headers of a file, and not removed and added text."""
     if not (lines[at].startswith("--- ") and at + 2 < len(lines) and lines[at + 1].startswith("+++ ")):
         return False
-    old, new = _path(lines[at][4:]), _path(lines[at + 1][4:])
-    is_one_file = _NO_FILE in (old, new) or old.removeprefix("a/") == new.removeprefix("b/")
-    return is_one_file or (_HUNK.match(lines[at + 2]) is not None and re.search(r"\w[./]\w", new) is not None)
+    old, new = _header_paths(lines, at)
+    if _NO_FILE in (old, new) or old.removeprefix("a/") == new.removeprefix("b/"):
+        return True
+    return _HUNK.match(lines[at + 2]) is not None and _LOOKS_LIKE_PATH.search(new) is not None
+
+
+def _header_paths(lines: Sequence[str], at: int) -> tuple[str, str]:
+    """The old and the new path in the ``---`` and ``+++`` headers of a file."""
+    return _path(lines[at].removeprefix("--- ")), _path(lines[at + 1].removeprefix("+++ "))
 
 
 def _path(text: str) -> str:
@@ -102,7 +149,9 @@ def _path(text: str) -> str:
     path = text.partition("\t")[0].strip()
     if len(path) > 1 and path[0] == path[-1] == '"':
         with suppress(UnicodeError):
-            return path[1:-1].encode().decode("unicode_escape").encode("latin-1").decode()
+            # The escapes stand for bytes of UTF-8, and Latin-1 turns each character back into its byte.
+            unescaped = path[1:-1].encode().decode("unicode_escape")
+            return unescaped.encode("latin-1").decode()
     return path
 
 
@@ -112,7 +161,9 @@ def without_headers(text: str) -> Patch | None:
     if not all(line[0] in " +-" for line in lines):
         return None
     patches = read_diff(text.split("\n"), None)
-    return patches[0] if len(patches) == 1 and all(hunk.old for hunk in patches[0].hunks) else None
+    if len(patches) == 1 and all(hunk.old for hunk in patches[0].hunks):
+        return patches[0]
+    return None
 
 
 def read_diff(lines: Sequence[str], name: str | None) -> list[Patch]:
@@ -121,16 +172,19 @@ def read_diff(lines: Sequence[str], name: str | None) -> list[Patch]:
     at = 0
     while at < len(lines):
         if _names_files(lines, at):
-            reader.read_names(_path(lines[at][4:]), _path(lines[at + 1][4:]))
-            at += 1
+            reader.read_names(*_header_paths(lines, at))
+            at += 2
         else:
             reader.read_line(lines[at])
-        at += 1
-    reader.start_file(Patch(None))
-    # "Delete File" followed by "Add File" is how a whole file is replaced.
-    last = {patch.name: patch for patch in reader.patches}
-    replaced = {name for name, patch in last.items() if patch.creates}
-    return [patch for patch in reader.patches if not (patch.unsupported == "deletes" and patch.name in replaced)]
+            at += 1
+    reader.start_file(Patch(None))  # finishes the last file
+    return _without_undone_deletions(reader.patches)
+
+
+def _without_undone_deletions(patches: list[Patch]) -> list[Patch]:
+    """Drop each "Delete File" that an "Add File" follows, because that is how a whole file is replaced."""
+    last = {patch.name: patch for patch in patches}
+    return [patch for patch in patches if not (patch.unsupported == "deletes" and last[patch.name].creates)]
 
 
 class _Reader:
@@ -148,7 +202,10 @@ class _Reader:
         self._end_hunk()
         if self._hunks or self._patch.creates or self._patch.unsupported:
             self.patches.append(replace(self._patch, hunks=tuple(self._hunks)))
-        self._patch, self._hunks, self._headers, self._is_in_git_header = patch, [], [], False
+        self._patch = patch
+        self._hunks = []
+        self._headers = []
+        self._is_in_git_header = False
 
     def read_names(self, old: str, new: str) -> None:
         name = old.removeprefix("a/") if new == _NO_FILE else new.removeprefix("b/")
@@ -165,8 +222,9 @@ class _Reader:
             self.start_file(Patch(git["plain"] or _path(git["prefixed"]).removeprefix("b/")))
             self._is_in_git_header = True
         elif file := _PATCH_FILE.match(line):
+            creates = file["action"] == "Add"
             unsupported = "deletes" if file["action"] == "Delete" else None
-            self.start_file(Patch(file["name"].strip(), creates=file["action"] == "Add", unsupported=unsupported))
+            self.start_file(Patch(file["name"].strip(), creates=creates, unsupported=unsupported))
         elif _HUNK.match(line):
             self._end_hunk()
             self._headers.append(line)
@@ -174,11 +232,18 @@ class _Reader:
         elif line.startswith((_BEGIN, _END, _END_OF_FILE)):
             self._end_hunk(is_at_end=line.startswith(_END_OF_FILE))
         elif (self._is_in_git_header and line[:1] not in ("+", "-")) or line.startswith("*** Move to"):
-            does = next((does for start, does in _UNSUPPORTED.items() if line.startswith(start)), None)
-            creates = self._patch.creates or line.startswith("new file")
-            self._patch = replace(self._patch, creates=creates, unsupported=self._patch.unsupported or does)
-        elif line or self._lines or self._headers:
+            self._read_detail(line)
+        elif line or self._lines or self._headers:  # empty lines before a hunk are no context
             self._lines.append(line)
+
+    def _read_detail(self, line: str) -> None:
+        """Read a header line that may say what happens to the file as a whole."""
+        actions = (action for start, action in _UNSUPPORTED.items() if line.startswith(start))
+        self._patch = replace(
+            self._patch,
+            creates=self._patch.creates or line.startswith("new file"),
+            unsupported=self._patch.unsupported or next(actions, None),
+        )
 
     def _end_hunk(self, *, is_at_end: bool = False) -> None:
         """Finish the current hunk. Headers without lines between them belong to the same hunk."""
@@ -202,11 +267,8 @@ def _hunk(headers: Sequence[str], raw: list[str], *, is_at_end: bool) -> Hunk:
             without_newline.add(lines[-1][0])
         else:
             lines.append(line if line.startswith((" ", "+", "-")) else f" {line}")
-    start = None
-    if headers and (numbers := _NUMBERS.match(headers[-1])):
-        # Without old lines, the number is that of the line before the hunk.
-        start = int(numbers["line"]) if numbers["old"] == "0" else int(numbers["line"]) - 1
-    if start is not None and start <= 0:
+    start = _start_index(headers)
+    if start is not None and start <= 0:  # the first line of a file may have a byte order mark
         lines = [line[0] + line[1:].removeprefix("\ufeff") for line in lines]
     headings = (found[1].strip() for found in map(_HEADING.match, headers) if found)
     return Hunk(
@@ -214,5 +276,15 @@ def _hunk(headers: Sequence[str], raw: list[str], *, is_at_end: bool) -> Hunk:
         start=start,
         headings=tuple(heading for heading in headings if heading.strip(". ")),
         is_at_end=is_at_end or bool(without_newline - {"+"}),
-        final_newline=without_newline == {"-"} if without_newline else None,
+        final_newline=(without_newline == {"-"}) if without_newline else None,
     )
+
+
+def _start_index(headers: Sequence[str]) -> int | None:
+    """The index of the file's line at which a hunk starts, if its last header has numbers."""
+    numbers = _NUMBERS.match(headers[-1]) if headers else None
+    if numbers is None:
+        return None
+    line = int(numbers["line"])
+    # Without old lines, the number is that of the line before the hunk.
+    return line if numbers["old"] == "0" else line - 1

@@ -18,19 +18,30 @@ from halo_forge.answers.edits.replacements import SEARCH, read_replacement
 from halo_forge.answers.extract.blocks import Fence, dedent, find_fences, opening_indent, read_block
 from halo_forge.languages import NAMES, Language
 
-MAX_LINES, MAX_BLOCKS = 50_000, 1000
+MAX_LINES = 50_000
+MAX_BLOCKS = 1000
 _LONGEST_LABEL = 500  # characters
+_MAX_INFO_WORDS = 4  # after an opening fence, among which a file name is looked for
+_DIFF_STARTS_WITHIN = 5  # lines of a block
 _DIFF_TAGS = ("diff", "patch", "udiff")
 _DIFF_FENCE = re.compile(rf"[ \t]*+(?:`{{3,}}+|~{{3,}}+) ?(?:{'|'.join(_DIFF_TAGS)})\b")
-_BEFORE_DIFF = re.compile(r"\s*+$|(?:#|//)? ?\S+$|Index: |diff |index |=====|.*\b(?:apply_patch|git apply|patch -p\d)")
+_BEFORE_DIFF = re.compile(
+    r"\s*+$"  # a blank line
+    r"|(?:#|//)? ?\S+$"  # one word, such as a path
+    r"|Index: |diff |index |====="  # a header of the tool that made the diff
+    r"|.*\b(?:apply_patch|git apply|patch -p\d)"  # a command that applies it
+)
 _SAYS_NOTHING = re.compile(r"\s*+(?:</?\w++>\w*+\s*+)?")  # blank, or a tag in place of a fence: <source>python
 _PATH = r"[\w./\\@+\[\]-]+"
 # A path alone on its line, with what models put around it: "### 1. **File: `src/a.c`** (updated):" or "// a.c"
 _LABEL = re.compile(
-    r"(?:[\s#*>`\"'-]|//|/\*|<!--|\d+[.)]\s)*+(?i:(?:(?:updated|new|modified) )?(?:file ?(?:name|path)?|path)\b"
-    rf"[\s:=*`\"']++)?(?P<path>{_PATH}+)(?:[\s:*`\"']|\*/|-->|\([^()]*+\))*+"
+    r"(?:[\s#*>`\"'-]|//|/\*|<!--|\d+[.)]\s)*+"  # Markdown, the start of a comment, or a number
+    r"(?i:(?:(?:updated|new|modified) )?(?:file ?(?:name|path)?|path)\b[\s:=*`\"']++)?"  # "New file:"
+    rf"(?P<path>{_PATH}+)"
+    r"(?:[\s:*`\"']|\*/|-->|\([^()]*+\))*+"  # Markdown, the end of a comment, or a remark in brackets
 )
-_HAS_ENDING = re.compile(r"\w\.[A-Za-z]\w{0,9}$")
+_HAS_EXTENSION = re.compile(r"\w\.[A-Za-z]\w{0,9}$")
+_LETTER = re.compile(r"[^\W\d]")
 _NOT_A_FILE = frozenset({"bash", "sh", "shell", "console", "text", "txt", "plaintext", "output"})  # tags of fences
 
 Knows = Callable[[str], bool]
@@ -46,44 +57,99 @@ def find_changes(answer: str, knows: Knows, language: Language) -> list[Change]:
     Raises:
         BadEdit: a search-and-replace block is not complete, or the answer is past a limit.
     """
-    lines, changes = answer.split("\n", MAX_LINES), list[Change]()
-    searches = sum(1 for line in lines if SEARCH.fullmatch(line))
-    if len(lines) > MAX_LINES or max(len(find_fences(answer)) // 2, searches, answer.count("\n@@")) > MAX_BLOCKS:
+    lines = answer.split("\n", MAX_LINES)
+    fenced_blocks = len(find_fences(answer)) // 2
+    replacements = sum(1 for line in lines if SEARCH.fullmatch(line))
+    hunks = answer.count("\n@@")
+    if len(lines) > MAX_LINES or max(fenced_blocks, replacements, hunks) > MAX_BLOCKS:
         raise BadEdit(f"the answer has more than {MAX_LINES} lines or more than {MAX_BLOCKS} blocks")
-    starts = [0, *accumulate(len(line) + 1 for line in lines)]
-    masked = _without_edits(lines)
-    fences = find_fences(masked)
-    opening = {fence.start(): index for index, fence in enumerate(fences) if _opens_block(fence)}
-    at, before = 0, ""  # the last line of prose
-    topic = None  # the file that the last heading names, until a block has followed it
-    while at < len(lines):
-        found: list[Change]
-        if (index := opening.get(starts[at])) is not None:
-            fence = fences[index]
-            before = fence["prefix"] if re.search(r"[^\W\d]", fence["prefix"]) else before
-            words = re.split(r"[\s:=\"']+", fence["info"].strip()[:_LONGEST_LABEL])[:4]
-            name = next(filter(None, (_name(text, knows) for text in (*words, before))), None)
-            extent = read_block(masked, fences, index + 1, _language_of(name, words[0], language))
-            body = lines_of(dedent(answer[fence.end() + 1 : extent.end], opening_indent(fence) or ""))
-            at = bisect_left(starts, extent.after)
-            if extent.end == extent.after < len(answer) and len(body) > 1 and knows(_name(body[-1], knows) or ""):
-                body, at = body[:-1], at - 1  # the block was not closed, so this line names the next one
-            found = list(_of_block(body, words[0], name, _mentioned(before, knows), topic, knows))
-            before, topic = "" if found else "".join(body), None  # a path may have a fence of its own
-        elif SEARCH.fullmatch(lines[at]):
-            block, at = read_replacement(lines, at, _name(before, knows) or _mentioned(before, knows))
-            found, before, topic = [block], "", None
-        elif starts_diff(lines, at):
-            end = end_of_diff(lines, at)
-            found = [*read_diff(lines[at:end], _name(before, knows) or _mentioned(before, knows))]
-            at, before, topic = end, "", None
-        else:
-            if lines[at].startswith(("#", "**")) or _name(lines[at], knows):
-                topic = _mentioned(lines[at], knows)
-            before = before if _SAYS_NOTHING.fullmatch(lines[at]) else lines[at]
-            found, at = [], at + 1
-        changes += found
-    return changes
+    return _Scanner(answer, lines, knows, language).changes()
+
+
+class _Scanner:
+    """Reads an answer from top to bottom, and remembers the prose that may name the file of the next change."""
+
+    def __init__(self, answer: str, lines: list[str], knows: Knows, language: Language) -> None:
+        self._answer = answer
+        self._lines = lines
+        self._knows = knows
+        self._language = language
+        self._offsets = [0, *accumulate(len(line) + 1 for line in lines)]  # of each line in the answer
+        self._masked = _without_edits(lines)
+        self._fences = find_fences(self._masked)
+        self._at = 0  # the next line to read
+        self._prose = ""  # the last line of prose
+        self._topic: str | None = None  # the file that the last heading names, until a block has followed it
+
+    def changes(self) -> list[Change]:
+        opening = {fence.start(): index for index, fence in enumerate(self._fences) if _opens_block(fence)}
+        changes: list[Change] = []
+        while self._at < len(self._lines):
+            fence_index = opening.get(self._offsets[self._at])
+            if fence_index is not None:
+                changes += self._read_fenced_block(fence_index)
+            elif SEARCH.fullmatch(self._lines[self._at]):
+                changes.append(self._read_replacement())
+            elif starts_diff(self._lines, self._at):
+                changes += self._read_diff()
+            else:
+                self._read_prose()
+        return changes
+
+    def _read_fenced_block(self, index: int) -> list[Change]:
+        fence = self._fences[index]
+        if _LETTER.search(fence["prefix"]):  # prose on the line of the fence
+            self._prose = fence["prefix"]
+        info = fence["info"].strip()[:_LONGEST_LABEL]
+        words = re.split(r"[\s:=\"']+", info)[:_MAX_INFO_WORDS]
+        tag = words[0]
+        names = (_name(text, self._knows) for text in (*words, self._prose))
+        name = next(filter(None, names), None)
+
+        body = self._read_body(index, _language_of(name, tag, self._language))
+        mentioned = _mentioned(self._prose, self._knows)
+        found = list(_of_block(body, tag, name, mentioned, self._topic, self._knows))
+        self._prose = "" if found else "".join(body)  # a path may have a fence of its own
+        self._topic = None
+        return found
+
+    def _read_body(self, index: int, language: Language | None) -> list[str]:
+        """The lines of the block that the fence with this index opens."""
+        fence = self._fences[index]
+        extent = read_block(self._masked, self._fences, index + 1, language)
+        text = self._answer[fence.end() + 1 : extent.end]
+        body = lines_of(dedent(text, opening_indent(fence) or ""))
+        self._at = bisect_left(self._offsets, extent.after)
+
+        is_unclosed = extent.end == extent.after < len(self._answer)
+        if is_unclosed and len(body) > 1 and self._knows(_name(body[-1], self._knows) or ""):
+            self._at -= 1  # its last line names the next block
+            return body[:-1]
+        return body
+
+    def _read_replacement(self) -> Change:
+        change, self._at = read_replacement(self._lines, self._at, self._take_name())
+        return change
+
+    def _read_diff(self) -> list[Change]:
+        start = self._at
+        self._at = end_of_diff(self._lines, start)
+        return [*read_diff(self._lines[start : self._at], self._take_name())]
+
+    def _take_name(self) -> str | None:
+        """The file that the prose names for an edit without a fence. That prose says nothing of later changes."""
+        name = _name(self._prose, self._knows) or _mentioned(self._prose, self._knows)
+        self._prose = ""
+        self._topic = None
+        return name
+
+    def _read_prose(self) -> None:
+        line = self._lines[self._at]
+        if line.startswith(("#", "**")) or _name(line, self._knows):
+            self._topic = _mentioned(line, self._knows)
+        if not _SAYS_NOTHING.fullmatch(line):
+            self._prose = line
+        self._at += 1
 
 
 def _opens_block(fence: Fence) -> bool:
@@ -92,17 +158,20 @@ def _opens_block(fence: Fence) -> bool:
 
 def _without_edits(lines: list[str]) -> str:
     """The answer with its edits replaced by spaces, so that fences and strings which they quote mislead no parser."""
-    masked, at = lines.copy(), 0
+    masked = lines.copy()
+    at = 0
     while at < len(lines):
         start = at
         if SEARCH.fullmatch(lines[at]):
             _, at = read_replacement(lines, at, None)
         elif _DIFF_FENCE.match(lines[at]):
-            start, at = at + 1, _end_of_fenced_diff(lines, at)
+            start = at + 1  # the fence itself stays
+            at = _end_of_fenced_diff(lines, at)
         elif starts_diff(lines, at):
             at = end_of_diff(lines, at)
         else:
-            start = at = at + 1
+            at += 1
+            continue
         masked[start:at] = [" " * len(line) for line in lines[start:at]]
     return "\n".join(masked)
 
@@ -112,7 +181,8 @@ def _end_of_fenced_diff(lines: list[str], opening: int) -> int:
 
     A fence that is indented further than the opening one is a line of context, unless no other fence follows.
     """
-    margin, indented = len(indent_of(lines[opening])), len(lines)
+    margin = len(indent_of(lines[opening]))
+    indented = len(lines)
     for at in range(opening + 1, len(lines)):
         if lines[at].lstrip().startswith(("```", "~~~")):
             if len(indent_of(lines[at])) <= margin:
@@ -131,18 +201,25 @@ def _language_of(name: str | None, tag: str, default: Language) -> Language | No
 def _of_block(
     body: list[str], tag: str, name: str | None, mentioned: str | None, topic: str | None, knows: Knows
 ) -> Iterator[Change]:
+    """The changes in the `body` of a fenced block.
+
+    Args:
+        name: the file that the fence or the line above it gives as a label.
+        mentioned, topic: weaker hints, from the sentence and from the heading above the block.
+    """
     is_diff_file = name is not None and name.endswith((".diff", ".patch")) and knows(name)
     if any(map(SEARCH.fullmatch, body)):
         yield from _replacements(body, name or mentioned, knows)
     elif not is_diff_file and (start := _start_of_diff(body)) is not None:
         above = _name(body[start - 1], knows) if start else None
-        end = end_of_diff(body, start) if start and "<<" in body[start - 1] else len(body)  # a shell's here-document
+        is_here_document = start > 0 and "<<" in body[start - 1]  # then more shell commands may follow
+        end = end_of_diff(body, start) if is_here_document else len(body)
         yield from read_diff(body[start:end], above or name or mentioned)
     elif not is_diff_file and tag in _DIFF_TAGS:
         above = _name(body[0], knows) if body and knows(body[0]) else None
         yield from read_diff(body[1:] if above else body, above or name or mentioned)
     elif len(body) == 1 and name is None and _name(body[0], knows):
-        return
+        return  # only the label of the next block
     elif body and (inside := _name(body[0], knows)) and knows(inside):
         yield from _commented_files(body, knows)
     elif name is not None:
@@ -153,10 +230,11 @@ def _of_block(
 
 def _start_of_diff(body: list[str]) -> int | None:
     """The index of a diff's first header in a block; ``None`` if more than a path or a command is above it."""
-    for at, line in enumerate(body[:5]):
+    for at, line in enumerate(body[:_DIFF_STARTS_WITHIN]):
         if starts_diff(body, at):
             return at
-        if line.startswith(("+", "-", '"""', "'''", "/*")) or not _BEFORE_DIFF.match(line[:_LONGEST_LABEL]):
+        is_content = line.startswith(("+", "-", '"""', "'''", "/*"))
+        if is_content or not _BEFORE_DIFF.match(line[:_LONGEST_LABEL]):
             break
     return None
 
@@ -165,11 +243,15 @@ def _commented_files(body: list[str], knows: Knows) -> Iterator[Change]:
     """Split a block that holds several files, each of which starts with its path, alone or in a comment."""
     starts: dict[str, int] = {}
     for at, line in enumerate(body):
-        if "." in line and (name := _name(line, knows)) and knows(name) and (at == 0 or line.startswith(("//", "#"))):
+        may_be_label = "." in line and (at == 0 or line.startswith(("//", "#")))
+        if may_be_label and (name := _name(line, knows)) and knows(name):
             starts.setdefault(name, at)
-    for (name, start), end in zip(starts.items(), [*list(starts.values())[1:], len(body)], strict=True):
-        is_comment = body[start].lstrip().startswith(("//", "#", "/*", "<!--"))  # kept, so that line numbers stay
-        yield WholeFile(name, joined(body[start if is_comment else start + 1 : end]))
+    ends = [*list(starts.values())[1:], len(body)]
+    for (name, start), end in zip(starts.items(), ends, strict=True):
+        # A path in a comment is kept, so that the line numbers stay.
+        is_comment = body[start].lstrip().startswith(("//", "#", "/*", "<!--"))
+        first = start if is_comment else start + 1
+        yield WholeFile(name, joined(body[first:end]))
 
 
 def _replacements(body: list[str], name: str | None, knows: Knows) -> Iterator[Change]:
@@ -179,20 +261,26 @@ def _replacements(body: list[str], name: str | None, knows: Knows) -> Iterator[C
             change, at = read_replacement(body, at, name)
             yield change
         else:
-            name, at = _name(body[at], knows) or name, at + 1
+            name = _name(body[at], knows) or name
+            at += 1
 
 
 def _name(line: str, knows: Knows) -> str | None:
     """The file name that a line consists of; ``None`` if the line contains anything else."""
     if len(line) > _LONGEST_LABEL:
         return None
-    if knows(bare := line.strip(" \t#*`:")):  # it may have blanks in it
+    bare = line.strip(" \t#*`:")
+    if knows(bare):  # it may have spaces in it, which _LABEL does not allow
         return bare
-    found = _LABEL.fullmatch(line)
-    return found["path"] if found and (knows(found["path"]) or _HAS_ENDING.search(found["path"])) else None
+    label = _LABEL.fullmatch(line)
+    if label is None:
+        return None
+    path = label["path"]
+    return path if knows(path) or _HAS_EXTENSION.search(path) else None
 
 
 def _mentioned(sentence: str, knows: Knows) -> str | None:
     """The one editable file that a sentence names."""
-    names = {name for word in re.findall(_PATH, sentence[-_LONGEST_LABEL:]) if knows(name := word.rstrip("."))}
+    words = (word.rstrip(".") for word in re.findall(_PATH, sentence[-_LONGEST_LABEL:]))
+    names = set(filter(knows, words))
     return names.pop() if len(names) == 1 else None

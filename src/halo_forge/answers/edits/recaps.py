@@ -9,12 +9,18 @@ from halo_forge.answers.edits.changes import Edit, Patch, lines_of
 from halo_forge.answers.edits.places import Lines
 from halo_forge.answers.edits.replacements import sides
 
-DEFINITION = re.compile(r"^(?:(?:pub|public|export|default|async|final) )*(?:def|class|func|fn|function) (\w+)", re.M)
-_COMMENT = re.compile(r"#(?!include|define|\[)|//|/\*|<!--")
+DEFINITION = re.compile(
+    r"^(?:(?:pub|public|export|default|async|final) )*"  # not indented, so at the top level
+    r"(?:def|class|func|fn|function) (\w+)",
+    re.M,
+)
+_COMMENT = re.compile(r"#(?!include|define|\[)|//|/\*|<!--")  # not C's directives or Rust's attributes
 _DOTS = re.compile(r"\W{0,6}(?:\.\.\.|…)\W{0,6}")
+# A note on left-out code has to match both of these: it names a part of the file, and says that this part stays.
 _OMITS = re.compile(
     r"(?i)\b(?:rest of (?:the |your )?(?:file|code|class|module|function|method|implementation)"
-    r"|(?:existing|previous|other|remaining) (?:code|functions|methods|imports)|unchanged|(?:same )?as before)\b"
+    r"|(?:existing|previous|other|remaining) (?:code|functions|methods|imports)"
+    r"|unchanged|(?:same )?as before)\b"
 )
 _STAYS = re.compile(r"(?i)\.\.\.|…|\b(?:unchanged|the same|as before|omitted|here)\b")
 _LONGEST_NOTE = 120  # characters
@@ -25,48 +31,71 @@ def omission(text: str, present: str) -> str | None:
     notes = (line for line in map(str.strip, lines_of(text)) if _is_note(line) and line not in present)
     if (note := next(notes, None)) is None:
         return None
-    lacks_something = len(_code(text)) < len(_code(present)) or not _definitions(present) <= _definitions(text)
-    return note if lacks_something else None
+    is_shorter = len(_code(text)) < len(_code(present))
+    return note if is_shorter or dropped_definitions(text, present) else None
 
 
 def is_complete(text: str, present: str) -> bool:
     """Whether a block that may be an excerpt is a new version of the whole file."""
-    lines, before = _code(text), _code(present)
+    lines = _code(text)
+    before = _code(present)
     if not before:
         return True
     if omission(text, present) or Lines(before).exact_places(lines):
         return False
+    has_first_line = before[0] in lines
     if names := _definitions(present):
-        return names <= _definitions(text) and (before[0] in lines or DEFINITION.match(before[0]) is not None)
-    return 2 * len(set(before) & set(lines)) >= len(set(before)) and before[0] in lines
+        starts_with_definition = DEFINITION.match(before[0]) is not None  # whose signature may have changed
+        return names <= _definitions(text) and (has_first_line or starts_with_definition)
+    keeps_half = 2 * len(set(before) & set(lines)) >= len(set(before))
+    return keeps_half and has_first_line
 
 
 def is_excerpt(text: str, before: str, after: str) -> bool:
     """Whether a block only shows a part of a file that the answer has changed from `before` to `after`."""
+    parts = _code_between_gaps(text)
+    lines = [line for part in parts for line in part]
+    if not lines:
+        return False
+    old = _code(before)
+    new = _code(after)
+
+    # A second version may just drop the end of the first, such as an example of use.
+    is_start_of_new = len(parts) == 1 and new[: len(lines)] == lines
+    has_all_kept_lines = set(old) & set(new) <= set(lines)
+    if is_start_of_new and has_all_kept_lines and _definitions(before):
+        return False
+
+    longer = [Lines(version) for version in (new, old) if len(lines) < len(version)]
+    return any(all(version.exact_places(part) for part in parts if part) for version in longer)
+
+
+def _code_between_gaps(text: str) -> list[list[str]]:
+    """The lines of code in a text, split wherever dots or a note say that something is left out."""
     parts: list[list[str]] = [[]]
     for line in map(str.strip, lines_of(text)):
         if _is_note(line) or _DOTS.fullmatch(line):
             parts.append([])
         elif line and not _COMMENT.match(line):
             parts[-1].append(line)
-    lines, old, new = [line for part in parts for line in part], _code(before), _code(after)
-    # A second version may just drop the end of the first, such as an example of use.
-    is_shortened = len(parts) == 1 and new[: len(lines)] == lines and set(old) & set(new) <= set(lines)
-    if not lines or (is_shortened and _definitions(before)):
-        return False
-    versions = [Lines(version) for version in (new, old) if len(lines) < len(version)]
-    return any(all(version.exact_places(part) for part in parts if part) for version in versions)
+    return parts
 
 
 def is_recap(edit: Edit, before: str, after: str) -> bool:
     """Whether an edit describes a change that the answer has already made, from `before` to `after`."""
-    old_file, new_file = Lines(_code(before)), Lines(_code(after))
+    old_file = Lines(_code(before))
+    new_file = Lines(_code(after))
     for old, new in _sides(edit, before):
         if new and not new_file.exact_places(new):
             return False
-        was, still_is = len(old_file.exact_places(old)), len(new_file.exact_places(old))
+        old_places_before = len(old_file.exact_places(old))
+        old_places_after = len(new_file.exact_places(old))
+        is_removed = old_places_after < old_places_before
         is_added = len(new_file.exact_places(new)) > len(old_file.exact_places(new))
-        if old != new and not (still_is < was or (is_added and (was or not still_is))):
+        # If the answer itself wrote the old lines, the edit is a further change to them.
+        is_follow_up = old_places_before == 0 and old_places_after > 0
+        is_made = is_removed or (is_added and not is_follow_up)
+        if old != new and not is_made:
             return False
     return True
 
@@ -76,7 +105,8 @@ def repeats_insertion(edit: Edit, before: str, after: str) -> bool:
 
     Unlike other edits, such an insertion would still apply a second time.
     """
-    old_file, new_file = Lines(lines_of(before)), Lines(lines_of(after))
+    old_file = Lines(lines_of(before))
+    new_file = Lines(lines_of(after))
     for old, new in _raw_sides(edit, before):
         is_appended = not old and not isinstance(edit, Patch)
         is_beside_one_place = len(old_file.loose_places(old)) == 1 and bool(Lines(new).loose_places(old))
@@ -88,8 +118,13 @@ def repeats_insertion(edit: Edit, before: str, after: str) -> bool:
 
 def starts_in_the_middle(text: str, present: str) -> bool:
     """Whether a block is a fragment from inside the file: it starts with indented code, and the file does not."""
-    first, own_first = (next((line for line in lines_of(one) if _is_code(line.strip())), "") for one in (text, present))
-    return first[:1].isspace() and own_first[:1].strip() != "" and not is_complete(text, present)
+    block_is_indented = _first_code_line(text)[:1].isspace()
+    file_starts_at_margin = _first_code_line(present)[:1].strip() != ""
+    return block_is_indented and file_starts_at_margin and not is_complete(text, present)
+
+
+def _first_code_line(text: str) -> str:
+    return next((line for line in lines_of(text) if _is_code(line.strip())), "")
 
 
 def dropped_definitions(text: str, present: str) -> list[str]:
@@ -110,10 +145,14 @@ def _raw_sides(edit: Edit, text: str) -> list[tuple[list[str], list[str]]]:
 
 
 def _sides(edit: Edit, text: str) -> list[tuple[list[str], list[str]]]:
-    pairs = _raw_sides(edit, text)
-    stripped = [(_code("\n".join(old)), _code("\n".join(new))) for old, new in pairs]
-    # An edit of only comments or indentation would look like no change at all.
-    return [pair if pair[0] != pair[1] else raw for pair, raw in zip(stripped, pairs, strict=True)]
+    """The old and the new lines of each part of an edit, without comments and indentation."""
+    pairs = []
+    for old, new in _raw_sides(edit, text):
+        old_code = _code("\n".join(old))
+        new_code = _code("\n".join(new))
+        # An edit of only comments or indentation would look like no change at all.
+        pairs.append((old, new) if old_code == new_code else (old_code, new_code))
+    return pairs
 
 
 def _is_note(line: str) -> bool:

@@ -16,7 +16,9 @@ from halo_forge.languages import Language
 # Marks in plain words start thinking only at the start of a text, where `thinking.marks_of` finds them.
 _STARTS = {marks.start.lower(): marks for marks in thinking.MARKS if not marks.start[0].isalpha()}
 _ENDS = {marks.end.lower(): marks for marks in (*thinking.MARKS, *thinking.WITHOUT_TOKENS)}
-_FINAL = r"<\|channel\|>final(?:[^<\n]{0,40}<\|constrain\|>)?[^<\n]{0,40}<\|message\|>"  # the channel may name a format
+# Harmony's final channel, which may name a format
+_FINAL = r"<\|channel\|>final(?:[^<\n]{0,40}<\|constrain\|>)?[^<\n]{0,40}<\|message\|>"
+_CONTEXT = 200  # characters that are looked at on each side of a mark
 
 
 def _any_of(marks: list[str]) -> str:
@@ -27,13 +29,17 @@ def _any_of(marks: list[str]) -> str:
     return "|".join(f"(?i:{mark})" if re.fullmatch(r"</?\w+>", mark) else re.escape(mark) for mark in marks)
 
 
+_START_MARK = _any_of([marks.start for marks in _STARTS.values()])
+_END_MARK = _any_of([marks.end for marks in _ENDS.values()])
 _FENCE_OR_MARK = re.compile(
     r"^[ \t]*+(?P<fence>`{3,}|~{3,})"
-    rf"|(?=[<\[\u25c1at])(?:(?P<start>{_any_of([marks.start for marks in _STARTS.values()])})"
-    rf"|(?!assistant to=user<)(?P<end>{_FINAL}|{_any_of([marks.end for marks in _ENDS.values()])}))",
+    r"|(?=[<\[\u25c1at])"  # the first character of any mark, so that most positions fail at once
+    rf"(?:(?P<start>{_START_MARK})"
+    rf"|(?!assistant to=user<)(?P<end>{_FINAL}|{_END_MARK}))",
     re.M,
 )
 _OPENS_STRING = re.compile(r"""(?:["'(\[{=,+;\\]|(?<!``)`)\Z""")
+_CLOSES_STRING = re.compile(r"""\\|["'`]++(?!\w)""")  # an escape, or quotes that start no word
 _MENTION = re.compile(r" [a-z]")  # prose that continues after a mark, as in "<think> tags are removed"
 
 
@@ -43,30 +49,53 @@ def strip_reasoning(text: str) -> str | None:
     An end mark without a start mark ends thinking that the chat template opened. A start mark counts only at the start
     or end of a line, outside fences, and not directly after a character that can open a string.
     """
-    opened = thinking.marks_of(text)
-    kept = [text[: text.rfind("\n", 0, len(text) - len(text.lstrip())) + 1]] if opened else []
-    start, fence = 0, ""
-    mentioned = answered = False
+    opened = thinking.marks_of(text)  # the marks of the thinking that the scan is in
+    kept = [_leading_blank_lines(text)] if opened else []  # the text before each start mark
+    start = 0  # of the text after the last thinking
+    fence = ""  # that of the code block that the scan is in
+    answered = False  # whether a code block has ended
+    mentioned = False  # whether an end mark without a start mark is only a mention
     for match in _FENCE_OR_MARK.finditer(text):
         ends = match["end"] and _ENDS.get(match["end"].lower(), thinking.HARMONY)
         if opened:
             if ends is opened and not _is_between_quotes(text, match):
-                opened, start, fence = None, match.end(), _fence_at(text, match.end())
+                opened = None
+                start = match.end()
+                fence = _fence_at(text, start)
         elif match["fence"]:
             answered = answered or bool(fence)
-            names_language = text[match.end() : match.end() + 1].isalpha()  # such a fence never closes a block
-            fence = "" if fence and match["fence"].startswith(fence) and not names_language else fence or match["fence"]
+            fence = _open_fence_after(text, match, fence)
         elif ends:
-            if not (kept or mentioned or _is_quoted(text, match)):
-                start, fence, answered, mentioned = match.end(), _fence_at(text, match.end()), False, True
-        elif not fence and _opens_thinking(text, match) and not (answered and _MENTION.match(text, match.end())):
+            if not (kept or mentioned or _is_quoted(text, match)):  # the chat template opened the thinking
+                start = match.end()
+                fence = _fence_at(text, start)
+                answered = False
+                mentioned = True
+        elif fence or not _opens_thinking(text, match) or (answered and _MENTION.match(text, match.end())):
+            mentioned = True  # code or prose mentions the start mark, so a later end mark is only a mention too
+        else:
             kept.append(text[start : match.start()])
             opened = _STARTS[match["start"].lower()]
-        else:
-            mentioned = True  # code or prose mentions the start mark, so a later end mark is only a mention too
+
     if opened:
         return "".join(kept) if answered else None
-    return "".join(kept) + text[start:].lstrip("\r\n") if start else text
+    if start == 0:
+        return text
+    return "".join(kept) + text[start:].lstrip("\r\n")
+
+
+def _leading_blank_lines(text: str) -> str:
+    first_visible = len(text) - len(text.lstrip())
+    return text[: text.rfind("\n", 0, first_visible) + 1]
+
+
+def _open_fence_after(text: str, match: re.Match[str], open_fence: str) -> str:
+    """The fence of the block that is open after the fence in `match`; empty if that one closes the block."""
+    if not open_fence:
+        return match["fence"]
+    names_language = text[match.end() : match.end() + 1].isalpha()  # such a fence never closes a block
+    closes = match["fence"].startswith(open_fence) and not names_language
+    return "" if closes else open_fence
 
 
 def _fence_at(text: str, position: int) -> str:
@@ -76,14 +105,15 @@ def _fence_at(text: str, position: int) -> str:
 
 def _line_around(text: str, mark: re.Match[str]) -> tuple[str, str]:
     """The text before and after a mark on its line, without fences."""
-    before = text[max(0, mark.start() - 200) : mark.start()].rpartition("\n")[2]
-    after = text[mark.end() : mark.end() + 200].partition("\n")[0]
+    before = text[max(0, mark.start() - _CONTEXT) : mark.start()].rpartition("\n")[2]
+    after = text[mark.end() : mark.end() + _CONTEXT].partition("\n")[0]
     return before.replace("```", ""), after.partition("```")[0]
 
 
 def _is_between_quotes(text: str, mark: re.Match[str]) -> bool:
     """Whether a mark is in quotes on its line: `</think>`, '</think>', r"</think>\\s*", "a </think> b"."""
     before, after = _line_around(text, mark)
+    # Single quotes can't be counted, because prose has apostrophes. One of them has to touch the mark.
     if "'" in before and (after.startswith("'") or (before.endswith("'") and "'" in after)):
         return True
     return any(before.count(quote) % 2 == 1 and quote in after for quote in '"`')
@@ -91,28 +121,35 @@ def _is_between_quotes(text: str, mark: re.Match[str]) -> bool:
 
 def _is_quoted(text: str, mark: re.Match[str]) -> bool:
     """Whether a mark is in quotes on its line, or at the end of a string that may have started on an earlier line."""
-    return _is_between_quotes(text, mark) or re.match(r"""\\|["'`]++(?!\w)""", _line_around(text, mark)[1]) is not None
+    _, after = _line_around(text, mark)
+    return _is_between_quotes(text, mark) or _CLOSES_STRING.match(after) is not None
 
 
 def _opens_thinking(text: str, mark: re.Match[str]) -> bool:
-    before = text[max(0, mark.start() - 200) : mark.start()]
+    before = text[max(0, mark.start() - _CONTEXT) : mark.start()]
     line = _TURN_START.sub("", before.rpartition("\n")[2])
     ends_line = text.startswith("\n", mark.end()) and mark[0].startswith("<")
-    return (not line.strip() or ends_line) and not _OPENS_STRING.search(before.rstrip()[-3:])
+    starts_line = not line.strip()
+    return (starts_line or ends_line) and not _OPENS_STRING.search(before.rstrip()[-3:])
 
 
-# Special tokens: nearly all models write them as <|name|>, DeepSeek with full-width bars.
 _TOKEN = (
-    r"<\|[A-Za-z][\w|]{0,40}?\|>|\[\|endofturn\|\]|<\uff5c[^\uff5c\n]{1,40}\uff5c>|</s>|<(?:start|end)_of_turn>"
-    r"|<(?:eos|EOT|eoa|seed:[be]os|file_sep|turn\||\|turn|end_of_sentence|SPECIAL_\d\d)>|^</assistant>|\[e~\["
-    r"|^\[/?INST\]|\[END FINAL RESPONSE\]"
+    r"<\|[A-Za-z][\w|]{0,40}?\|>"  # nearly all models write special tokens as <|name|>
+    r"|\[\|endofturn\|\]"
+    r"|<\uff5c[^\uff5c\n]{1,40}\uff5c>"  # DeepSeek has full-width bars
+    r"|</s>|<(?:start|end)_of_turn>"
+    r"|<(?:eos|EOT|eoa|seed:[be]os|file_sep|turn\||\|turn|end_of_sentence|SPECIAL_\d\d)>"
+    r"|^</assistant>|\[e~\[|^\[/?INST\]|\[END FINAL RESPONSE\]"
 )
 # A token before any text opens the answer, unless its name says that it ends a turn or starts another role's turn.
-_TURN_START = re.compile(
-    r"\A(?:\s*+(?:<\|open\|>(?:response|message[^<\n]{0,40})<\|sep\|>|<\|(?:end_header_id|header_end|end_of_role)\|>"
-    r"|<\|(?!\w{0,40}(?i:end|eo[mst]|sep|close|return|call|user|system|observation|pad|fim|repo|box))\w{1,40}\|>"
-    r"|<s>|<bos>|<seed:bos>|<start_of_turn>|<\|turn>|\[/INST\]|<\uff5cAssistant\uff5c>)(?:assistant|model)?)+"
+_ENDS_TURN = r"end|eo[mst]|sep|close|return|call|user|system|observation|pad|fim|repo|box"
+_OPENING_TOKEN = (
+    r"<\|open\|>(?:response|message[^<\n]{0,40})<\|sep\|>"
+    r"|<\|(?:end_header_id|header_end|end_of_role)\|>"  # these end only the header of the turn
+    r"|<\|(?!\w{0,40}(?i:" + _ENDS_TURN + r"))\w{1,40}\|>"
+    r"|<s>|<bos>|<seed:bos>|<start_of_turn>|<\|turn>|\[/INST\]|<\uff5cAssistant\uff5c>"
 )
+_TURN_START = re.compile(rf"\A(?:\s*+(?:{_OPENING_TOKEN})(?:assistant|model)?)+")
 # Tokens that enclose a part of the answer. Unlike those that start the next turn or document, they do not end it.
 _OPENS_PART = (
     r"<\|(?!\w{0,40}(?i:turn|header|role|of_text|im_start|assistant|user|system))"
@@ -137,38 +174,59 @@ def without_special_tokens(text: str, language: Language) -> str:
     """
     text = _TURN_START.sub("", text)
     kept: list[str] = []
-    keep_from = start = fences = 0  # where the text that is not kept yet starts; where the scan for literals resumes
+    keep_from = 0  # where the text that is not kept yet starts
+    start = 0  # where the scan for literals resumes
+    fences = 0
     saw_begin_mark = False
     for found in _FENCE_OR_TOKEN.finditer(text):
         if found.start() < start:
             continue
         if found["fence"]:
-            start, fences = found.end(), fences + 1
+            start = found.end()
+            fences += 1
             continue
+
+        # Skip a token that is ordinary text.
         if _is_quoted(text, found):
             start = found.end()
             continue
         in_fence = fences % 2 == 1
-        literal = None if fences and not in_fence else literal_at(text, start, found.start(), language)
-        if literal is not None and not (text[literal[0]] in "#/" and _TEXT_END.match(text, found.end())):
-            start = literal[1]
+        may_be_code = in_fence or fences == 0
+        if may_be_code and (end := _end_of_literal_around(text, start, found, language)) is not None:
+            start = end
             continue
         start = found.end()
         if found["done"] and not saw_begin_mark and _line_around(text, found)[0].strip():
             continue  # this is code, such as: states = [DONE]
+
+        # The token is real. It ends the answer, or else it is cut out.
         kept.append(text[keep_from : found.start()])
-        if not (found["part"] or found["begin"] or (found["done"] and in_fence)):
+        is_inside_answer = found["part"] or found["begin"] or (found["done"] and in_fence)
+        if not is_inside_answer:
             return "".join(kept)
-        saw_begin_mark = saw_begin_mark or bool(found["begin"])
+        if found["begin"]:
+            saw_begin_mark = True
         if found["part"] and not in_fence:
             box = _BOX.match(text, found.start())
             if box and _is_unfenced_code(box["text"], language):  # fence it, or a fenced draft would win
                 kept.append(f"\n```\n{box['text']}\n```")
                 start = box.end()
             kept.append("\n")
-            fences += bool(_fence_at(text, start))
+            if _fence_at(text, start):  # the pattern misses it, because it does not start its line
+                fences += 1
         keep_from = start
     return "".join(kept) + text[keep_from:]
+
+
+def _end_of_literal_around(text: str, start: int, token: re.Match[str], language: Language) -> int | None:
+    """The end of the string or comment that makes a token ordinary text; ``None`` if there is none."""
+    literal = literal_at(text, start, token.start(), language)
+    if literal is None:
+        return None
+    is_comment = text[literal[0]] in "#/"
+    if is_comment and _TEXT_END.match(text, token.end()):
+        return None
+    return literal[1]
 
 
 def _is_unfenced_code(text: str, language: Language) -> bool:
