@@ -18,9 +18,15 @@ from halo_forge.sandbox import proc
 from halo_forge.sandbox.supervise import Gauge
 from halo_forge.sandbox.zygote.confinement import PR_SET_SECUREBITS, SECBIT_NO_SETUID_FIXUP
 
-_PR_SET_PDEATHSIG, _PR_GET_PDEATHSIG, _PR_GET_DUMPABLE, _PR_SET_DUMPABLE, _PR_GET_SECUREBITS = 1, 2, 3, 4, 27
+_PR_SET_PDEATHSIG = 1
+_PR_GET_PDEATHSIG = 2
+_PR_GET_DUMPABLE = 3
+_PR_SET_DUMPABLE = 4
+_PR_GET_SECUREBITS = 27
 _BLOCK_BYTES = 512
-_MANY_FILES, _PAUSE_IN_SCANS, _MAX_PAUSE_S = 500, 100, 5.0
+_MANY_FILES = 500  # a smaller tree is scanned at every measurement
+_PAUSE_IN_SCANS = 100  # the pause after a scan, as a multiple of its CPU time
+_MAX_PAUSE_S = 5.0
 _libc = ctypes.CDLL(None)
 
 
@@ -31,8 +37,11 @@ class ConfinedGauge(Gauge):
         self._directories = directories
         self._max_bytes = max_bytes
         self._uid = uid
-        self._files = self._bytes = 0  # at the last scan
-        self._free = (0, 0)  # bytes and inodes of the file system then
+        # What the last scan found: the job's files, and the free space of the file system.
+        self._files = 0
+        self._bytes = 0
+        self._free_bytes = 0
+        self._free_inodes = 0
         self._next_scan = 0.0
 
     def memory_mb(self, pids: Collection[int]) -> float:
@@ -44,31 +53,42 @@ class ConfinedGauge(Gauge):
         sockets = sum(stat.S_ISSOCK(found.st_mode) for found in opened)
         try:
             device = self._directories[0].stat().st_dev
-            files = [found for found in opened if found.st_nlink == 0 and found.st_dev == device]
+            # A file that is deleted but still open takes space, and no scan finds it.
+            deleted = [found for found in opened if found.st_nlink == 0 and found.st_dev == device]
             self._scan_if_needed()
         except OSError as error:
-            self.has_too_many_files = error.errno == errno.ENAMETOOLONG  # files that deep could not be measured
+            # Files that deep could not be measured.
+            self.has_too_many_files = error.errno == errno.ENAMETOOLONG
             return 0.0
-        self.has_too_many_files = self._bytes + sum(found.st_blocks for found in files) * _BLOCK_BYTES > self._max_bytes
-        return (self._files + len(files)) * proc.INODE_MB + sockets * proc.SOCKET_MB
+        deleted_bytes = sum(found.st_blocks for found in deleted) * _BLOCK_BYTES
+        self.has_too_many_files = self._bytes + deleted_bytes > self._max_bytes
+        return (self._files + len(deleted)) * proc.INODE_MB + sockets * proc.SOCKET_MB
 
     def _scan_if_needed(self) -> None:
         """Add up the files. For a large tree that is slow, so it waits unless the disk's free space shows growth."""
-        disk, (free_bytes, free_inodes) = os.statvfs(self._directories[0]), self._free
-        free = disk.f_bfree * disk.f_frsize, disk.f_ffree
-        may_be_full = self._bytes + free_bytes - free[0] > self._max_bytes
-        has_doubled = free_inodes - free[1] > self._files
-        if self._files < _MANY_FILES or may_be_full or has_doubled or time.monotonic() >= self._next_scan:
-            started = time.thread_time()
-            blocks = [found.st_blocks for found in _files_below(self._directories)]
-            self._files, self._bytes, self._free = len(blocks), sum(blocks) * _BLOCK_BYTES, free
-            self._next_scan = time.monotonic() + min(_MAX_PAUSE_S, _PAUSE_IN_SCANS * (time.thread_time() - started))
+        disk = os.statvfs(self._directories[0])
+        free_bytes = disk.f_bfree * disk.f_frsize
+        may_be_full = self._bytes + self._free_bytes - free_bytes > self._max_bytes
+        has_doubled = self._free_inodes - disk.f_ffree > self._files
+        is_due = self._files < _MANY_FILES or time.monotonic() >= self._next_scan
+        if not (is_due or may_be_full or has_doubled):
+            return
+
+        started = time.thread_time()
+        blocks = [found.st_blocks for found in _files_below(self._directories)]
+        self._files = len(blocks)
+        self._bytes = sum(blocks) * _BLOCK_BYTES
+        self._free_bytes = free_bytes
+        self._free_inodes = disk.f_ffree
+        scan_s = time.thread_time() - started
+        self._next_scan = time.monotonic() + min(_MAX_PAUSE_S, _PAUSE_IN_SCANS * scan_s)
 
 
 def open_files(pids: Collection[int], uid: int | None) -> Collection[os.stat_result]:
     """The files and sockets that these processes of the user `uid` have open, each once."""
     with reading_as(uid):
-        return {(found.st_dev, found.st_ino): found for pid in pids for found in _open_files(pid)}.values()
+        by_inode = {(found.st_dev, found.st_ino): found for pid in pids for found in _open_files(pid)}
+    return by_inode.values()
 
 
 def _open_files(pid: int) -> Iterator[os.stat_result]:
@@ -98,15 +118,20 @@ def reading_as(uid: int | None) -> Iterator[None]:
     if uid is None:
         yield
         return
-    securebits, dumpable = _prctl(_PR_GET_SECUREBITS), _prctl(_PR_GET_DUMPABLE)
-    _libc.prctl(_PR_GET_PDEATHSIG, ctypes.byref(death_signal := ctypes.c_int()), 0, 0, 0)
-    _prctl(PR_SET_SECUREBITS, securebits | SECBIT_NO_SETUID_FIXUP)  # the reader needs every capability of the job
-    gid, own_uid = _libc.setfsgid(uid), _libc.setfsuid(uid)
+    securebits = _prctl(_PR_GET_SECUREBITS)
+    dumpable = _prctl(_PR_GET_DUMPABLE)
+    death_signal = ctypes.c_int()
+    _libc.prctl(_PR_GET_PDEATHSIG, ctypes.byref(death_signal), 0, 0, 0)
+
+    # Keep the capabilities during the switch, because the reader needs every capability of the job.
+    _prctl(PR_SET_SECUREBITS, securebits | SECBIT_NO_SETUID_FIXUP)
+    own_gid = _libc.setfsgid(uid)
+    own_uid = _libc.setfsuid(uid)
     try:
         yield
     finally:
         _libc.setfsuid(own_uid)
-        _libc.setfsgid(gid)
+        _libc.setfsgid(own_gid)
         _prctl(PR_SET_SECUREBITS, securebits)
         _prctl(_PR_SET_PDEATHSIG, death_signal.value)  # a change of ids resets these two
         if dumpable == 1:

@@ -15,16 +15,33 @@ from .isolation import DUMPABLE, call, empty_bounding_set, prctl, set_capabiliti
 from .syscalls import syscall
 
 CAP_DAC_OVERRIDE = 1
-PR_SET_SECUREBITS, SECBIT_NO_SETUID_FIXUP = 28, 4
-_PR_SET_NO_NEW_PRIVS, _PR_CAP_AMBIENT, _AMBIENT_RAISE = 38, 47, 2
+PR_SET_SECUREBITS = 28
+SECBIT_NO_SETUID_FIXUP = 4
+_PR_SET_NO_NEW_PRIVS = 38
+_PR_CAP_AMBIENT = 47
+_AMBIENT_RAISE = 2
 
-# linux/landlock.h
-_CREATE_RULESET, _ADD_RULE, _RESTRICT_SELF = 444, 445, 446
-_VERSION, _PATH_BENEATH = 1, 1
-_EXECUTE, _WRITE_FILE, _READ_FILE, _READ_DIR, _TRUNCATE, _IOCTL_DEV = 1, 2, 4, 8, 1 << 14, 1 << 15
+# Landlock's system calls and their flags, from linux/landlock.h
+_CREATE_RULESET = 444
+_ADD_RULE = 445
+_RESTRICT_SELF = 446
+_VERSION = 1
+_PATH_BENEATH = 1
+
+# Its access rights
+_EXECUTE = 1 << 0
+_WRITE_FILE = 1 << 1
+_READ_FILE = 1 << 2
+_READ_DIR = 1 << 3
+_TRUNCATE = 1 << 14
+_IOCTL_DEV = 1 << 15
+_READ_ONLY = _EXECUTE | _READ_FILE | _READ_DIR
 _OF_FILES = _EXECUTE | _WRITE_FILE | _READ_FILE | _TRUNCATE | _IOCTL_DEV
-_RIGHTS_BY_ABI = {1: 13, 2: 14, 3: 15, 4: 15}  # the number of access rights in each ABI version; later versions have 16
-_FIRST_ABI_WITH_SCOPES, _SCOPES = 6, 3  # abstract sockets and signals
+_RIGHTS_BY_ABI = {1: 13, 2: 14, 3: 15, 4: 15}  # the number of access rights in each ABI version
+_RIGHTS_OF_LATER_ABIS = 16
+
+_SCOPES = 3  # abstract sockets and signals
+_FIRST_ABI_WITH_SCOPES = 6
 
 
 def landlock_abi() -> int:
@@ -58,29 +75,41 @@ def drop_privileges(uid: int | None, *, ignores_permissions: bool) -> None:
 
 def restrict(abi: int, readable: list[bytes], writable: list[bytes]) -> None:
     """Confine this process to these files and directories, using every restriction that this Landlock ABI offers."""
-    everything = (1 << _RIGHTS_BY_ABI.get(abi, 16)) - 1
-    attributes = pack("QQQ", everything, 0, _SCOPES if abi >= _FIRST_ABI_WITH_SCOPES else 0)
+    everything = (1 << _RIGHTS_BY_ABI.get(abi, _RIGHTS_OF_LATER_ABIS)) - 1
+    scopes = _SCOPES if abi >= _FIRST_ABI_WITH_SCOPES else 0
+    attributes = pack("QQQ", everything, 0, scopes)  # struct landlock_ruleset_attr: files, network, scopes
     ruleset = syscall(_CREATE_RULESET, attributes, ctypes.c_size_t(len(attributes)), 0)
-    for paths, rights in ((readable, _EXECUTE | _READ_FILE | _READ_DIR), (writable, everything)):
-        for path in paths:
-            fd = os.open(path, os.O_PATH | os.O_NOFOLLOW)
-            if not S_ISLNK(mode := os.fstat(fd).st_mode):
-                rule = pack("=Qi", rights if S_ISDIR(mode) else rights & _OF_FILES, fd)
-                syscall(_ADD_RULE, ruleset, _PATH_BENEATH, rule, 0)
-            os.close(fd)
+    for path in readable:
+        _allow(ruleset, path, _READ_ONLY)
+    for path in writable:
+        _allow(ruleset, path, everything)
     syscall(_RESTRICT_SELF, ruleset, 0)
     os.close(ruleset)
+
+
+def _allow(ruleset: int, path: bytes, rights: int) -> None:
+    """Add a rule for a file, or for everything below a directory. A symbolic link gets none."""
+    fd = os.open(path, os.O_PATH | os.O_NOFOLLOW)
+    mode = os.fstat(fd).st_mode
+    if not S_ISLNK(mode):
+        if not S_ISDIR(mode):
+            rights &= _OF_FILES  # the kernel refuses the rights of directories for a file
+        rule = pack("=Qi", rights, fd)  # struct landlock_path_beneath_attr
+        syscall(_ADD_RULE, ruleset, _PATH_BENEATH, rule, 0)
+    os.close(fd)
 
 
 def empty_directory(path: bytes) -> None:
     """Remove everything in a directory, whatever its depth and permissions. Nothing else may change it meanwhile."""
     fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
     try:
+        # No recursion and only one descriptor, because a job can make a tree deeper than the limits of both.
         levels = [_remove_files(fd)]  # the directories that are left at each depth
         while levels[0]:
             if levels[-1]:
-                os.chmod(levels[-1][-1], 0o700, dir_fd=fd)
-                fd = _enter(fd, levels[-1][-1])
+                name = levels[-1][-1]
+                os.chmod(name, 0o700, dir_fd=fd)
+                fd = _enter(fd, name)
                 levels.append(_remove_files(fd))
             else:
                 levels.pop()

@@ -24,29 +24,50 @@ TYPE_CHECKING = False  # importing typing takes longer than all that is done her
 if TYPE_CHECKING:
     from typing import Any
 
-_CLONE_NEWPID, _CLONE_NEWNS, _CLONE_NEWIPC, _CLONE_NEWUSER = 0x20000000, 0x00020000, 0x08000000, 0x10000000
 _CLONE_VM = 0x00000100
-_MS_RDONLY, _MS_NOSUID, _MS_NODEV, _MS_NOEXEC = 1, 2, 4, 8
-_PR_SET_DUMPABLE, _PR_CAPBSET_DROP, _PR_SET_SECCOMP, _PR_SET_NO_NEW_PRIVS = 4, 24, 22, 38
+_CLONE_NEWNS = 0x00020000
+_CLONE_NEWIPC = 0x08000000
+_CLONE_NEWUSER = 0x10000000
+_CLONE_NEWPID = 0x20000000
+
+_MS_RDONLY = 1
+_MS_NOSUID = 2
+_MS_NODEV = 4
+_MS_NOEXEC = 8
+
+_PR_SET_DUMPABLE = 4
+_PR_SET_SECCOMP = 22
+_PR_CAPBSET_DROP = 24
+_PR_SET_NO_NEW_PRIVS = 38
 _SECCOMP_MODE_FILTER = 2
+
 # Defined here because the signal module would create enums.
-_SIG_BLOCK, _SIG_UNBLOCK, _SIG_DFL, _SIG_IGN, _SIGCHLD = 0, 1, 0, 1, 17
+_SIG_BLOCK = 0
+_SIG_UNBLOCK = 1
+_SIG_DFL = 0
+_SIG_IGN = 1
+_SIGCHLD = 17
+
 _SIGNAL_SET_BYTES = 128
 _LINUX_CAPABILITY_VERSION_3 = 0x20080522
 _MAX_CAPABILITIES = 64
 _STACK_BYTES = 16384
+_STACK_ALIGNMENT = 16
 _INSTRUCTION_BYTES = 8
 
 # Functions of the C library, some with arguments for `call`. What forks use is looked up and created here once, because
 # each fork would have to do it again, and would copy the memory that this changes.
 _libc = ctypes.CDLL(None)
 _libc.__errno_location.restype = ctypes.POINTER(ctypes.c_int)
-_mount, prctl, _unshare = _libc.mount, _libc.prctl, _libc.unshare
+_mount = _libc.mount
+_unshare = _libc.unshare
+prctl = _libc.prctl
 _HARDENED = _MS_NOSUID | _MS_NODEV
 _capability_header = (ctypes.c_uint32 * 2)(_LINUX_CAPABILITY_VERSION_3, 0)
 _DROP_CAPABILITIES = _libc.capset, _capability_header, (ctypes.c_uint32 * 6)()
 # Forbid or allow other processes of the same user to inspect this one.
-NOT_DUMPABLE, DUMPABLE = (prctl, _PR_SET_DUMPABLE, 0, 0, 0, 0), (prctl, _PR_SET_DUMPABLE, 1, 0, 0, 0)
+NOT_DUMPABLE = prctl, _PR_SET_DUMPABLE, 0, 0, 0, 0
+DUMPABLE = prctl, _PR_SET_DUMPABLE, 1, 0, 0, 0
 _all_signals = (ctypes.c_ubyte * _SIGNAL_SET_BYTES)(*[0xFF] * _SIGNAL_SET_BYTES)
 BLOCK_SIGNALS = _libc.sigprocmask, _SIG_BLOCK, _all_signals, None
 UNBLOCK_SIGNALS = _libc.sigprocmask, _SIG_UNBLOCK, _all_signals, None
@@ -62,13 +83,16 @@ class _FilterProgram(ctypes.Structure):
 
 def filter_argument(program: bytes) -> Any:
     """A system-call filter (classic BPF) as the kernel takes it."""
-    instructions = ctypes.cast(ctypes.create_string_buffer(program, len(program)), ctypes.POINTER(ctypes.c_char))
+    buffer = ctypes.create_string_buffer(program, len(program))
+    instructions = ctypes.cast(buffer, ctypes.POINTER(ctypes.c_char))
     return ctypes.byref(_FilterProgram(len(program) // _INSTRUCTION_BYTES, instructions))
 
 
 def filter_call(program: bytes) -> tuple[Any, ...]:
     """Arguments for `call` that install a system-call filter; empty if `program` is empty."""
-    return (prctl, _PR_SET_SECCOMP, _SECCOMP_MODE_FILTER, filter_argument(program), 0, 0) if program else ()
+    if not program:
+        return ()
+    return prctl, _PR_SET_SECCOMP, _SECCOMP_MODE_FILTER, filter_argument(program), 0, 0
 
 
 def unmap_call(memory: ctypes.Array[Any]) -> tuple[Any, ...]:
@@ -166,7 +190,8 @@ def new_namespace(own: int, *, as_first: bool) -> int:
     if as_first:
         return 0
     _libc.signal(_SIGCHLD, _SIG_IGN)  # process 1 inherits this, so that its orphans are reaped
-    pid: int = _libc.clone(_libc.pause, ctypes.byref(_stack, _STACK_BYTES - 16), _CLONE_VM | _SIGCHLD, None)
+    stack_top = ctypes.byref(_stack, _STACK_BYTES - _STACK_ALIGNMENT)  # a stack grows downwards
+    pid: int = _libc.clone(_libc.pause, stack_top, _CLONE_VM | _SIGCHLD, None)
     _libc.signal(_SIGCHLD, _SIG_DFL)
     if pid < 0:
         raise OSError(_libc.__errno_location()[0], "clone failed")

@@ -25,18 +25,46 @@ if TYPE_CHECKING:
     from .caller import Caller
 
 WORD_BYTES = 8
-_IS_X86 = os.uname().machine == "x86_64"
-_PTRACE = 101 if _IS_X86 else 117
-# Positions in the kernel's user_regs_struct, on x86_64 and on aarch64
-_FIRST, _SECOND, _SIXTH, _RESULT, _STACK = (14, 13, 8, 10, 19) if _IS_X86 else (0, 1, 5, 0, 31)
-_Registers = ctypes.c_uint64 * (27 if _IS_X86 else 34)
-_DETACH, _SYSCALL, _GET_REGISTERS, _SET_REGISTERS, _SEIZE, _INTERRUPT = 17, 24, 0x4204, 0x4205, 0x4206, 0x4207
-_GENERAL_REGISTERS, _MARK_SYSCALL_STOPS = 1, 1
-_AT_SYSCALL, _INTERRUPTED = SIGTRAP | 0x80, SIGTRAP | 0x8000  # why a thread has stopped
+
+# The number of ptrace, and the layout of the kernel's user_regs_struct: the positions of three arguments of a system
+# call, of its result, and of the stack pointer.
+if os.uname().machine == "x86_64":
+    _PTRACE = 101
+    _REGISTER_COUNT = 27
+    _FIRST = 14  # rdi
+    _SECOND = 13  # rsi
+    _SIXTH = 8  # r9
+    _RESULT = 10  # rax
+    _STACK = 19  # rsp
+else:  # aarch64
+    _PTRACE = 117
+    _REGISTER_COUNT = 34
+    _FIRST = 0
+    _SECOND = 1
+    _SIXTH = 5
+    _RESULT = 0
+    _STACK = 31
+_Registers = ctypes.c_uint64 * _REGISTER_COUNT
+
+# Requests of ptrace, and their options
+_DETACH = 17
+_SYSCALL = 24
+_GET_REGISTERS = 0x4204
+_SET_REGISTERS = 0x4205
+_SEIZE = 0x4206
+_INTERRUPT = 0x4207
+_GENERAL_REGISTERS = 1  # NT_PRSTATUS
+_MARK_SYSCALL_STOPS = 1  # PTRACE_O_TRACESYSGOOD
+
+# Why a thread has stopped. A lower number is that of a signal.
+_AT_SYSCALL = SIGTRAP | 0x80
+_INTERRUPTED = SIGTRAP | 0x8000
+
 _ERESTARTNOINTR = 513  # on the way back to the program, the kernel turns this error into a new start of the call
 _RED_ZONE_BYTES = 128  # below the stack pointer; functions may use it
 _ALL_CHILDREN = 0x40000000  # __WALL
-_POLL_EVERY_S, _MAX_WAIT_S = 0.05, 60.0
+_POLL_EVERY_S = 0.05
+_MAX_WAIT_S = 60.0
 
 
 class Restarter:
@@ -57,7 +85,8 @@ class Restarter:
         Args:
             argv: new strings, and addresses of strings that the caller has.
         """
-        thread, process = caller.thread, int(caller.status(b"Tgid"))
+        thread = caller.thread
+        process = int(caller.status(b"Tgid"))
         _ptrace(_SEIZE, thread, 0, _MARK_SYSCALL_STOPS)
         is_waiting = caller.is_waiting()  # otherwise a signal came first, and the thread may be anywhere
         stop = 0
@@ -69,7 +98,7 @@ class Restarter:
                 pass  # before Linux 5.19, the interruption has ended its wait, to the same effect
             thread, stop = self._wait(thread, process)
             if is_waiting and stop == _INTERRUPTED:
-                _ptrace(_SYSCALL, thread)
+                _ptrace(_SYSCALL, thread)  # let it run until it enters the call again
                 thread, stop = self._wait(thread, process)
             if stop == _AT_SYSCALL:
                 thread = self._perform(caller, process, path, argv)
@@ -84,16 +113,21 @@ class Restarter:
         thread = caller.thread
         before = _transfer(_GET_REGISTERS, thread, _Registers())
         changed = _Registers(*before)
+        top = before[_STACK] - _RED_ZONE_BYTES
         try:
-            changed[_FIRST], addresses = _push(caller, before[_STACK] - _RED_ZONE_BYTES, path, argv or ())
+            path_address, argv_address = _push(caller, top, path, argv or ())
         except OSError:
             changed[_FIRST] = 0  # its stack is too small; the call fails with EFAULT
         else:
-            changed[_SECOND] = before[_SECOND] if argv is None else addresses
+            changed[_FIRST] = path_address
+            if argv is not None:
+                changed[_SECOND] = argv_address
         changed[_SIXTH] = self._token
         _transfer(_SET_REGISTERS, thread, changed)
+
         _ptrace(_SYSCALL, thread)
         thread, _ = self._wait(thread, process)
+
         after = _transfer(_GET_REGISTERS, thread, _Registers())
         if after[_SIXTH] == self._token:  # an exec that succeeds clears the registers
             for register in {_FIRST, _SECOND, _SIXTH} - {_RESULT}:
@@ -141,20 +175,25 @@ def _push(caller: Caller, top: int, path: bytes, argv: Sequence[bytes | int]) ->
     """Write `path` and `argv` into the caller's memory below `top`. Returns the address of each."""
     strings = b"".join(string + b"\0" for string in (path, *argv) if isinstance(string, bytes))
     table_bytes = (len(argv) + 1) * WORD_BYTES
-    start = (top - table_bytes - len(strings)) & -WORD_BYTES
-    addresses, at = [], start + table_bytes + len(path) + 1
+    # The table of argv's addresses comes first, and is aligned. The strings follow it.
+    table_address = (top - table_bytes - len(strings)) & -WORD_BYTES
+    path_address = table_address + table_bytes
+    addresses = []
+    at = path_address + len(path) + 1
     for argument in argv:
         if isinstance(argument, bytes):
             addresses.append(at)
             at += len(argument) + 1
         else:
             addresses.append(argument)
-    caller.write(start, b"".join(address.to_bytes(WORD_BYTES, byteorder) for address in (*addresses, 0)) + strings)
-    return start + table_bytes, start
+    table = b"".join(address.to_bytes(WORD_BYTES, byteorder) for address in (*addresses, 0))
+    caller.write(table_address, table + strings)
+    return path_address, table_address
 
 
 def _transfer(request: int, thread: int, registers: ctypes.Array[ctypes.c_uint64]) -> ctypes.Array[ctypes.c_uint64]:
-    vector = (ctypes.c_uint64 * 2)(ctypes.addressof(registers), ctypes.sizeof(registers))
+    """Read or write the registers of a stopped thread, as `request` says. Returns `registers`."""
+    vector = (ctypes.c_uint64 * 2)(ctypes.addressof(registers), ctypes.sizeof(registers))  # struct iovec
     _ptrace(request, thread, _GENERAL_REGISTERS, ctypes.addressof(vector))
     return registers
 

@@ -28,11 +28,15 @@ EMPTY, READ, DEVICE, WRITE = range(4)
 EMPTY is a directory that contains only other entries. A DEVICE can be opened for writing. Below a WRITE entry, anything
 can be changed.
 """
-_OWN_PROCESS, _OTHER_PROCESS = 4, 5  # directories in /proc
+# Two more kinds of access, for the directories of processes in /proc
+_OWN_PROCESS = 4
+_OTHER_PROCESS = 5
 AT_FDCWD = -100
 _MAX_LINKS = 40
 _MAX_NAMES = 1024  # of a path and its links together, so that no call keeps the monitor busy for long
-_MAX_CACHED, _MAX_CACHED_PATH = 4096, 256  # each fork of the zygote gets slower as its memory grows
+_MAX_CACHED = 4096  # each fork of the zygote gets slower as its memory grows
+_MAX_CACHED_PATH = 256  # bytes
+# The names that a job sees in the directory of a process
 _OF_OTHER_PROCESSES = frozenset((b"cmdline", b"comm", b"stat", b"statm", b"status"))
 _OF_OWN_PROCESS = _OF_OTHER_PROCESSES | frozenset(
     b"auxv cwd environ exe fd fdinfo io limits maps mem schedstat smaps smaps_rollup task".split()
@@ -51,7 +55,11 @@ class Node:
     __slots__ = ("access", "link", "mode", "path", "real")
 
     def __init__(self, path: bytes, real: bytes, access: int, mode: int, link: bytes = b"") -> None:
-        self.path, self.real, self.access, self.mode, self.link = path, real, access, mode, link
+        self.path = path
+        self.real = real
+        self.access = access
+        self.mode = mode
+        self.link = link
 
 
 class View:
@@ -81,7 +89,8 @@ class View:
         Args:
             follow: whether to follow the last name if it is a symbolic link.
         """
-        if (known := self._cache.get(path)) is not None and not (known.link and follow):
+        known = self._cache.get(path)
+        if known is not None and not (known.link and follow):
             return known
         if not path:
             raise error(errno.ENOENT)
@@ -90,47 +99,73 @@ class View:
             if not start.startswith(b"/"):
                 raise error(errno.ENOTDIR)
             path = start + b"/" + path
+
+        # A job often works in one directory. If that is known, only the last name has to be resolved.
         above, _, name = path.rpartition(b"/")
-        if name not in (b"", b".", b"..") and (known := self._directories.get(above)) is not None:
-            known = self._child(caller, known, name)
-            if not (known.link and follow):
-                return known
+        if name not in (b"", b".", b"..") and (parent := self._directories.get(above)) is not None:
+            node = self._child(caller, parent, name)
+            if not (node.link and follow):
+                return node
         return self._walk(caller, path, follow)
 
     def _walk(self, caller: Caller, path: bytes, follow: bool) -> Node:
-        names = path.rstrip(b"/").split(b"/")[::-1]
+        """Resolve an absolute path name by name. The loop is hot, so its steps are not functions of their own."""
+        names = path.rstrip(b"/").split(b"/")[::-1]  # a stack of the names that are left
+        nodes = [self._root]  # from the root to where the walk is
         must_be_directory = path.endswith(b"/")
-        nodes, links, steps, cache = [self._root], 0, 0, self._cache
         is_fixed = True  # whether all names on the way are cached
+        cache = self._cache
+        links = 0
+        steps = 0
         while names:
-            if (steps := steps + 1) > _MAX_NAMES:
+            steps += 1
+            if steps > _MAX_NAMES:
                 raise error(errno.ENAMETOOLONG)
-            name, parent = names.pop(), nodes[-1]
+            name = names.pop()
+            parent = nodes[-1]
             if not S_ISDIR(parent.mode):
                 raise error(errno.ENOTDIR if parent.mode else errno.ENOENT)
+            if not name or name == b".":
+                continue
             if name == b"..":
-                del nodes[max(1, len(nodes) - 1) :]
-            elif name and name != b".":
-                if (node := cache.get(parent.path + b"/" + name)) is None:
-                    node, is_fixed = self._child(caller, parent, name), False
-                is_fixed = is_fixed and not (node.link and not names)  # then the result depends on `follow`
-                if not (node.link and (names or follow or must_be_directory)):
+                if len(nodes) > 1:  # the root is its own parent
+                    nodes.pop()
+                continue
+
+            node = cache.get(parent.path + b"/" + name)
+            if node is None:
+                node = self._child(caller, parent, name)
+                is_fixed = False
+            if not node.link:
+                nodes.append(node)
+                continue
+
+            if not names:  # the path ends with a link
+                is_fixed = False  # the result depends on `follow`
+                if not (follow or must_be_directory):
                     nodes.append(node)
-                elif not names and parent.access == _OWN_PROCESS and parent.path.endswith(b"/fd"):
-                    return self.descriptor(caller, int(name))
-                elif (links := links + 1) > _MAX_LINKS:
-                    raise error(errno.ELOOP)
-                else:
-                    names += node.link.rstrip(b"/").split(b"/")[::-1]
-                    if node.link.startswith(b"/"):
-                        del nodes[1:]
-        if must_be_directory and nodes[-1].mode and not S_ISDIR(nodes[-1].mode):
+                    break
+                if parent.access == _OWN_PROCESS and parent.path.endswith(b"/fd"):
+                    return self.descriptor(caller, int(name))  # its target may have no path
+
+            # Follow the link: the names of its target come next.
+            links += 1
+            if links > _MAX_LINKS:
+                raise error(errno.ELOOP)
+            names += node.link.rstrip(b"/").split(b"/")[::-1]
+            if node.link.startswith(b"/"):
+                del nodes[1:]
+
+        found = nodes[-1]
+        if must_be_directory and found.mode and not S_ISDIR(found.mode):
             raise error(errno.ENOTDIR)
         if is_fixed and len(path) <= _MAX_CACHED_PATH:
-            _remember(self._cache, path, nodes[-1])
-        if len(nodes) > 1 and nodes[-2].access == WRITE and len(nodes[-2].path) <= _MAX_CACHED_PATH:
-            _remember(self._directories, nodes[-2].path, nodes[-2])
-        return nodes[-1]
+            _remember(cache, path, found)
+        if len(nodes) > 1:
+            parent = nodes[-2]
+            if parent.access == WRITE and len(parent.path) <= _MAX_CACHED_PATH:
+                _remember(self._directories, parent.path, parent)
+        return found
 
     def descriptor(self, caller: Caller, number: int) -> Node:
         """The file that a descriptor of the caller refers to now. It may have no name."""
@@ -152,7 +187,7 @@ class View:
         """The path that a job is told for a real path."""
         for directory, alias in self._aliases.items():
             if real == directory or real.startswith(directory + b"/"):
-                return alias + real[len(directory) :] or b"/"
+                return (alias + real[len(directory) :]) or b"/"
         return real
 
     def may_change(self, node: Node) -> bool:
@@ -161,9 +196,12 @@ class View:
 
     def may_set_attributes(self, node: Node) -> bool:
         """Whether a job may set this file's permissions and times. In a workspace it may for the top directories."""
-        return self.may_change(node) or (node.access == WRITE and self._table[node.path][0] in self._aliases)
+        if self.may_change(node):
+            return True
+        return node.access == WRITE and self._table[node.path][0] in self._aliases
 
     def _child(self, caller: Caller, parent: Node, name: bytes) -> Node:
+        """Resolve one name in a directory, without following a link. Caches the result if no job can change it."""
         path = parent.path + b"/" + name
         if path in self._table:
             node = _stat_node(path, *self._table[path])
@@ -205,7 +243,10 @@ def _remember(cache: dict[bytes, Node], path: bytes, node: Node) -> None:
 
 
 def _link_of(caller: Caller, number: int) -> bytes:
-    return b"/proc/%d/cwd" % caller.thread if number == AT_FDCWD else b"/proc/%d/fd/%d" % (caller.thread, number)
+    """The link in /proc to what a descriptor of the caller refers to."""
+    if number == AT_FDCWD:
+        return b"/proc/%d/cwd" % caller.thread
+    return b"/proc/%d/fd/%d" % (caller.thread, number)
 
 
 def _stat_node(path: bytes, real: bytes, access: int) -> Node:

@@ -21,7 +21,7 @@ _PROMPT = "def f(x):\n"
 _SOLUTION = "from typing import List\n\ndef f(*x: List):\n    return x[0]\n"
 # What suites often pass, as `wire` encodes it.
 _ARGUMENTS = ([1, 2], ["a", "b"], "a", 1, 0.5, {"tuple": [1, 2]}, {"dict": [["a"], [1]]}, [[1, 2], [3]])
-_NO_JSON = b"\0\0\0\1?"
+_NO_JSON = b"\0\0\0\1?"  # a message of one byte, after its length
 
 
 def warm_up() -> None:
@@ -32,15 +32,27 @@ def warm_up() -> None:
 
 
 def _run_once() -> None:
+    """Play both sides in this process: first put all messages of a tester in the pipe, then let a candidate answer."""
     from_tester, to_candidate = os.pipe()
     from_candidate, to_tester = os.pipe()
-    tester = Peer(from_candidate, to_candidate, Copies("tests", 1))
-    source = {"code": _SOLUTION, "prompt": _PROMPT, "form": "solution", "entry_point": "f"}
-    tester.send({**source, "prelude": encode_prelude([], _PROMPT, "solution")})
-    for args in (*([argument, argument] for argument in _ARGUMENTS), []):  # the last call raises an exception
-        tester.send({"do": "call", "on": 1, "names": [], "args": args})
-    os.write(to_candidate, _NO_JSON)  # at the end of the stream, a candidate would end the process
+    tester = Peer(from_candidate, to_candidate, Copies("tests", step=1))
+    _send_solution(tester)
+    for argument in _ARGUMENTS:
+        _send_call(tester, [argument, argument])
+    _send_call(tester, [])  # raises an exception in the solution, so that this path is warm too
+
+    # At the end of the stream, a candidate would end the process. A broken message makes it raise instead.
+    os.write(to_candidate, _NO_JSON)
     with contextlib.suppress(ChannelError):
         run(Candidate(from_tester, to_tester))
     for fd in (from_tester, to_candidate, from_candidate, to_tester):
         os.close(fd)
+
+
+def _send_solution(tester: Peer) -> None:
+    prelude = encode_prelude([], _PROMPT, "solution")
+    tester.send({"code": _SOLUTION, "prompt": _PROMPT, "form": "solution", "entry_point": "f", "prelude": prelude})
+
+
+def _send_call(tester: Peer, args: list[object]) -> None:
+    tester.send({"do": "call", "on": 1, "names": [], "args": args})
