@@ -31,9 +31,12 @@ _EXACT_ARITHMETIC = Context(prec=12_000, Emax=MAX_EMAX, Emin=MIN_EMIN, traps=[])
 _EXPONENT = rb"(?:[eE][+-]?[0-9]{1,4})?"
 _NAN = rb"(?i:nan(?:\([a-z0-9_]*\))?|1\.\#(?:ind|[qs]nan)0*)"  # Microsoft's C library prints nan(ind) and 1.#IND
 _INFINITY = rb"(?i:inf(?:inity)?|1\.\#inf0*)"
-_NUMBER = re.compile(rb"[+-]?(?:(?>[0-9]+\.?[0-9]*|\.[0-9]+)" + _EXPONENT + rb"|" + _NAN + rb"|" + _INFINITY + rb")")
-_FLOAT = re.compile(rb"[+-]?(?>[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?")
+_DIGITS = rb"(?>[0-9]+\.?[0-9]*|\.[0-9]+)"  # 1, 1., 1.5 or .5
+_NUMBER = re.compile(rb"[+-]?(?:%b%b|%b|%b)" % (_DIGITS, _EXPONENT, _NAN, _INFINITY))
+_FLOAT = re.compile(rb"[+-]?" + _DIGITS + rb"(?:[eE][+-]?[0-9]+)?")
 _IS_NAN = re.compile(rb"[+-]?" + _NAN)
+# The module's docstring has the rules. In order, the lines match: what may come before a number, its sign, no prefix
+# such as 0x, its digits, what may follow them, and NaN or infinity in place of digits.
 _NUMBER_IN_WORD = re.compile(
     rb"""
     (?<! [^][(){}<>=:,;|$] ) (?<! [0-9]: )           # 12:30 is a time
@@ -49,9 +52,14 @@ _NUMBER_IN_WORD = re.compile(
 _PART = rb"(?>(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)" + _EXPONENT + rb"|(?i:nan|inf))"
 # Python puts brackets around a complex number only if it has a real part.
 _COMPLEX = re.compile(
-    rb"(?<![^][(){}<>=:,;|\s])(?P<bracket>\()?"
-    rb"(?:(?P<real>[+-]?%b)(?P<gap> ?)(?=[+-]))?(?P<sign>[+-]?)(?(real)(?P=gap))(?P<imaginary>%b)"
-    rb"(?P<unit>\*?(?:im|[ijIJ]))(?(bracket)\))(?![\w+-]|\.\w)" % (_PART, _PART)
+    rb"(?<![^][(){}<>=:,;|\s])"  # at the start, or after a bracket, a separator or a space
+    rb"(?P<bracket>\()?"
+    rb"(?:(?P<real>[+-]?%b)(?P<gap> ?)(?=[+-]))?"
+    rb"(?P<sign>[+-]?)(?(real)(?P=gap))"  # a space on both sides of the sign, or on neither
+    rb"(?P<imaginary>%b)"
+    rb"(?P<unit>\*?(?:im|[ijIJ]))"
+    rb"(?(bracket)\))"
+    rb"(?![\w+-]|\.\w)" % (_PART, _PART)  # no part of a name or of a longer sum
 )
 
 Equal = Callable[[bytes, bytes], bool]
@@ -72,28 +80,34 @@ def difference(expected: str, actual: bytes, comparison: OutputComparison) -> st
             if equal(wanted, actual):
                 return None
             found = _first_difference("line", wanted.split(b"\n"), actual.split(b"\n"), equal)
-            return found if found is not None and actual else f"expected {len(wanted)} bytes, got {len(actual)}"
+            if found is None or not actual:
+                return f"expected {len(wanted)} bytes, got {len(actual)}"
+            return found
         case Match.LINES:
             return _first_difference("line", _lines(wanted), _lines(actual), equal)
         case Match.TOKENS:
             return _first_difference("word", wanted.split(), actual.split(), equal)
         case Match.NUMERIC:
-            near = partial(_equal_words, partial(_equal_numbers, equal, Decimal(comparison.tolerance)))
-            return _first_difference("line", _lines(wanted), _lines(actual), partial(_equal_with_complex, near))
+            equal_numbers = partial(_equal_numbers, equal, Decimal(comparison.tolerance))
+            equal_words = partial(_equal_words, equal_numbers)
+            equal_lines = partial(_equal_with_complex, equal_words)
+            return _first_difference("line", _lines(wanted), _lines(actual), equal_lines)
         case Match.FLOATS:
             near = partial(_equal_floats, equal, comparison.tolerance, comparison.relative_tolerance)
             return _first_difference("word", wanted.split(), actual.split(), near)
         case Match.FRACTIONS:
             near = partial(_equal_floats, equal, comparison.tolerance, comparison.relative_tolerance)
-            return _first_difference("word", wanted.split(), actual.split(), partial(_equal_unless_integers, near))
+            near_fractions = partial(_equal_unless_integers, near)
+            return _first_difference("word", wanted.split(), actual.split(), near_fractions)
         case Match.DECIMALS:
             near = partial(_equal_decimals, equal)
             return _first_difference("line", _stripped_lines(wanted), _stripped_lines(actual), near)
 
 
 def _equal_ignoring_case(expected: bytes, actual: bytes) -> bool:
-    want, got = (text.decode("utf-8", "surrogateescape").casefold() for text in (expected, actual))
-    return want == got
+    want = expected.decode("utf-8", "surrogateescape")
+    got = actual.decode("utf-8", "surrogateescape")
+    return want.casefold() == got.casefold()
 
 
 def _first_difference(unit: str, expected: list[bytes], actual: list[bytes], equal: Equal) -> str | None:
@@ -106,7 +120,8 @@ def _first_difference(unit: str, expected: list[bytes], actual: list[bytes], equ
 
 
 def _equal_words(equal: Equal, expected: bytes, actual: bytes) -> bool:
-    want, got = expected.split(), actual.split()
+    want = expected.split()
+    got = actual.split()
     return len(want) == len(got) and all(map(equal, want, got))
 
 
@@ -114,14 +129,20 @@ def _equal_with_complex(equal: Equal, expected: bytes, actual: bytes) -> bool:
     """Whether two lines are equal as they are, or with each complex number written as a pair of numbers."""
     if equal(expected, actual):
         return True
-    has_both_parts = any(number["real"] for line in (expected, actual) for number in _COMPLEX.finditer(line))
-    return has_both_parts and equal(_COMPLEX.sub(_as_pair, expected), _COMPLEX.sub(_as_pair, actual))
+    numbers = (number for line in (expected, actual) for number in _COMPLEX.finditer(line))
+    if not any(number["real"] for number in numbers):
+        return False
+    return equal(_COMPLEX.sub(_as_pair, expected), _COMPLEX.sub(_as_pair, actual))
 
 
 def _as_pair(number: re.Match[bytes]) -> bytes:
-    bracket = b"" if number["unit"] == b"j" else number["bracket"] or b""
-    real, gap = number["real"] or b"0", number["gap"] or b""
-    return b"%b<%b;%b%b%b;%b>" % (bracket, real, gap, number["sign"], number["imaginary"], number["unit"])
+    """A complex number as ``<real;imaginary;unit>``, in which `_NUMBER_IN_WORD` finds both parts."""
+    bracket = number["bracket"] or b""
+    if number["unit"] == b"j":  # Python's brackets come and go with the real part
+        bracket = b""
+    real = number["real"] or b"0"
+    imaginary = (number["gap"] or b"") + number["sign"] + number["imaginary"]
+    return b"%b<%b;%b;%b>" % (bracket, real, imaginary, number["unit"])
 
 
 def _equal_numbers(equal: Equal, tolerance: Decimal, want: bytes, got: bytes) -> bool:
@@ -130,7 +151,8 @@ def _equal_numbers(equal: Equal, tolerance: Decimal, want: bytes, got: bytes) ->
         return True
     if _NUMBER.fullmatch(want) and _NUMBER.fullmatch(got):
         return _near(want, got, tolerance)
-    expected, actual = _NUMBER_IN_WORD.split(want), _NUMBER_IN_WORD.split(got)  # text, number, text, …
+    expected = _NUMBER_IN_WORD.split(want)  # text, number, text, …
+    actual = _NUMBER_IN_WORD.split(got)
     if len(expected) != len(actual) or not all(map(equal, expected[::2], actual[::2])):
         return False
     for number, other, after in zip(expected[1::2], actual[1::2], expected[2::2], strict=True):
@@ -143,17 +165,20 @@ def _equal_numbers(equal: Equal, tolerance: Decimal, want: bytes, got: bytes) ->
 
 def _near(wanted: bytes, given: bytes, tolerance: Decimal) -> bool:
     """Whether two numbers differ by at most `tolerance`, absolute or relative to the expected number."""
-    want, got = _value(wanted), _value(given)
+    want = _value(wanted)
+    got = _value(given)
     if want == got or (want.is_nan() and got.is_nan()):
         return True
-    if not tolerance or not (want.is_finite() and got.is_finite()) or max(len(wanted), len(given)) > _MAX_NUMBER:
+    if not tolerance or not (want.is_finite() and got.is_finite()):
+        return False
+    if max(len(wanted), len(given)) > _MAX_NUMBER:
         return False
     allowed = _EXACT_ARITHMETIC.multiply(tolerance, max(Decimal(1), want.copy_abs()))
     return _EXACT_ARITHMETIC.subtract(want, got).copy_abs() <= allowed
 
 
 def _value(number: bytes) -> Decimal:
-    if b"n" not in number.lower():
+    if b"n" not in number.lower():  # every spelling of NaN and infinity has one
         return Decimal(number.decode())
     if _IS_NAN.fullmatch(number):
         return Decimal("nan")
@@ -162,14 +187,18 @@ def _value(number: bytes) -> Decimal:
 
 def _equal_floats(equal: Equal, absolute: float, relative: float, expected: bytes, actual: bytes) -> bool:
     """Whether two words are equal, or are floating-point numbers within one of the tolerances."""
-    if not (_FLOAT.fullmatch(expected) and _FLOAT.fullmatch(actual)) or math.isinf(want := float(expected)):
+    if not (_FLOAT.fullmatch(expected) and _FLOAT.fullmatch(actual)):
+        return equal(expected, actual)
+    want = float(expected)
+    if math.isinf(want):  # too large for a float
         return equal(expected, actual)
     return abs(want - float(actual)) <= max(absolute, relative * abs(want))
 
 
 def _equal_unless_integers(near: Equal, expected: bytes, actual: bytes) -> bool:
     """Whether two different words are numbers within the tolerance. Two integers never are, however large."""
-    return not (expected.lstrip(b"+-").isdigit() and actual.lstrip(b"+-").isdigit()) and near(expected, actual)
+    are_integers = expected.lstrip(b"+-").isdigit() and actual.lstrip(b"+-").isdigit()
+    return not are_integers and near(expected, actual)
 
 
 def _equal_decimals(equal: Equal, expected: bytes, actual: bytes) -> bool:
@@ -216,7 +245,8 @@ def run_cases(
 
     def judge(case: Case) -> tuple[Execution, Failure | None]:
         execution = run(case)
-        return execution, failure(execution, limits) or (decide or compare)(case, execution.stdout)
+        check_output = decide or compare
+        return execution, failure(execution, limits) or check_output(case, execution.stdout)
 
     return judge_cases(problem, judge, verdict)
 
@@ -232,9 +262,15 @@ def judge_cases(
     Raises:
         CheckerError: a checker gave no verdict on a case, and no case before it failed.
     """
-    outcome, detail, cpu_s, passed = Outcome.ACCEPTED, "", 0.0, 0
-    failed_case, stdout, errors = None, None, None
     total = len(problem.cases)
+    passed = 0
+    cpu_s = 0.0
+    # These describe the first case that failed.
+    outcome = Outcome.ACCEPTED
+    detail = ""
+    failed_case = None
+    stdout = None
+    errors = None
     for number, case in enumerate(problem.cases, 1):
         prefix = f"case {number} of {total}: " if total > 1 else ""
         try:
@@ -248,8 +284,10 @@ def judge_cases(
             passed += 1
             continue
         if failed_case is None:
-            outcome, detail = failed[0], prefix + failed[1]
-            failed_case, stdout = number, truncate(execution.stdout[:_MAX_BYTES].decode(errors="replace"))
+            outcome, reason = failed
+            detail = prefix + reason
+            failed_case = number
+            stdout = truncate(execution.stdout[:_MAX_BYTES].decode(errors="replace"))
             if problem.wants_errors:
                 errors = safe_errors.of_case(problem, number, execution, failed, verdict.answer)
         if failed[0] is Outcome.TIME_LIMIT or problem.stop_at_first_failure:

@@ -14,10 +14,13 @@ from halo_forge.verifiers.joining import Parts, prompt_imports, rename_duplicate
 from halo_forge.verifiers.joining.braces import Lexer
 from halo_forge.verifiers.joining.declarations import Declaration, remove_declarations
 
+# Both match a text that ends with the header of such a block. The group is the name of the block.
 _TYPE = re.compile(r".*\b(?:class|interface|enum|record|struct)\s+(\w+)[^{};]*\Z", re.S)
 _BLOCK = re.compile(r".*\b(?:class|interface|enum|record|struct|namespace)\s+([\w.]+)[^{};]*\Z", re.S)
-_FUNCTION = r"(?<![\w.]){name}\s*\([^;{{}}]*\)[^;{{}}()]*(?:\{{|=>)"  # matches a definition, not a call
-_LONGEST_HEADER = 1000
+# A template for `str.format`. It matches a definition and not a call, because a body has to follow the parameters.
+_FUNCTION = r"(?<![\w.]){name}\s*\([^;{{}}]*\)[^;{{}}()]*(?:\{{|=>)"
+_VISIBLE = re.compile(r"\b(?:public|internal)\b")
+_LONGEST_HEADER = 1000  # characters
 _COMMENT = re.compile(r"//[^\n]*|/\*.*?\*/", re.S)
 
 
@@ -43,51 +46,93 @@ def join_classes(parts: Parts, syntax: ClassSyntax) -> tuple[str, str, str]:
     """The joined source with the tests' ``main`` renamed, the qualified name of that function, and its header."""
     lexer = syntax.lexer
     parts = parts.normalized(lexer)
-    definition = re.compile(_FUNCTION.format(name=re.escape(parts.entry_point))) if parts.entry_point else None
+    definition = None  # matches that of the function under test
+    if parts.entry_point:
+        definition = re.compile(_FUNCTION.format(name=re.escape(parts.entry_point)))
+    if not parts.is_completion:
+        parts = replace(parts, answer=_without_own_tests(parts.answer, syntax, definition))
+
+    # The imports of the tests move to the top of the source.
+    _, tests = split_tests(parts.tests)
+    imports = "".join(f"{line[0].strip()}\n" for line in syntax.import_line.finditer(tests))
+    tests = syntax.import_line.sub("", tests)
+    tests = rename_duplicates(tests, parts.answer, lexer, parts.secret_name)
+
+    main = lexer.find_function(tests, syntax.main)
+    if main is None:
+        raise JudgeError("the tests have no main function")
+    start, brace, _ = main
+    header = tests[start:brace]
+    new_name = parts.secret_name("HaloForgeTests")
+    tests = tests[:start] + _public_header(header, syntax, new_name) + tests[brace:]
+
+    source = imports + _with_tests(parts, syntax, definition, tests)
+    return source, _qualified_name(source, new_name, lexer), header
+
+
+def _without_own_tests(answer: str, syntax: ClassSyntax, definition: re.Pattern[str] | None) -> str:
+    """The answer without its ``main`` and its test classes. A class with the function under test always stays."""
+    lexer = syntax.lexer
 
     def is_own_test(declaration: Declaration) -> bool:
         code = lexer.mask_literals(declaration.text)
-        return syntax.test_mark.search(code) is not None and (definition is None or definition.search(code) is None)
+        if syntax.test_mark.search(code) is None:
+            return False
+        return definition is None or definition.search(code) is None
 
-    if not parts.is_completion:
-        answer = remove_declarations(parts.answer, lexer, is_own_test)
-        parts = replace(parts, answer=lexer.remove_function(answer, syntax.main))
-    _, tests = split_tests(parts.tests)
-    imports = "".join(f"{line[0].strip()}\n" for line in syntax.import_line.finditer(tests))
-    tests = rename_duplicates(syntax.import_line.sub("", tests), parts.answer, lexer, parts.secret_name)
-    body = lexer.find_function(tests, syntax.main)
-    if body is None:
-        raise JudgeError("the tests have no main function")
-    header = tests[body[0] : body[1]]
-    visible = header if re.search(r"\b(?:public|internal)\b", header) else f"public {header.replace('private', '')}"
-    name = re.compile(rf"\b{syntax.main.search(header + '{')[1]}\b")  # type: ignore[index]
-    renamed = parts.secret_name("HaloForgeTests")
-    tests = tests[: body[0]] + name.sub(renamed, visible, count=1) + tests[body[1] :]
-    source = imports + _with_tests(parts, syntax, definition, tests)
-    blocks = (_header(_BLOCK, source, at) for at in lexer.open_braces(source[: source.index(renamed)]))
+    answer = remove_declarations(answer, lexer, is_own_test)
+    return lexer.remove_function(answer, syntax.main)
+
+
+def _public_header(header: str, syntax: ClassSyntax, new_name: str) -> str:
+    """The header of the tests' ``main`` with a new name, and visible to other classes."""
+    old_name = syntax.main.search(header + "{")[1]  # type: ignore[index]
+    if not _VISIBLE.search(header):
+        header = f"public {header.replace('private', '')}"
+    return re.sub(rf"\b{old_name}\b", new_name, header, count=1)
+
+
+def _qualified_name(source: str, function: str, lexer: Lexer) -> str:
+    """The name of a function, after those of the namespaces and classes around it."""
+    braces = lexer.open_braces(source[: source.index(function)])
+    blocks = (_header(_BLOCK, source, at) for at in braces)
     qualified_class = ".".join(block[1] for block in blocks if block is not None)
-    return source, f"{qualified_class}.{renamed}", header
+    return f"{qualified_class}.{function}"
 
 
 def _with_tests(parts: Parts, syntax: ClassSyntax, definition: re.Pattern[str] | None, tests: str) -> str:
-    lexer, answer = syntax.lexer, parts.answer
-    # Split the tests at the closing braces of classes that they did not open.
-    sections, start, lowest = [], 0, 0
-    for brace in lexer.braces(tests):
-        if not brace.opens and brace.depth < lowest:
-            sections.append(tests[start : brace.offset])
-            start, lowest = brace.offset + 1, brace.depth
-    inside, outside = (sections[0], "".join(sections[1:]) + tests[start:]) if sections else ("", tests)
+    lexer = syntax.lexer
+    answer = parts.answer
+    inside, outside = _inside_and_outside(tests, lexer)
     if parts.is_completion:
         function, end = parts.complete_function(lexer)
         return f"{function}\n{inside}{end}\n{outside}"
     end_of_class = _end_of_class(answer, definition, lexer)
-    if end_of_class is None:  # the answer is a function without a class
+    if end_of_class is None:  # the answer is a function without a class, so it gets the prompt's
         opened = lexer.open_braces(parts.prompt)[:-1]
         head = parts.prompt[: opened[-1] + 1] if opened else ""
-        return f"{head}\n{parts.prompt_helpers(lexer)}{answer}\n{inside}{'}' * len(opened)}\n{outside}"
+        closing = "}" * len(opened)
+        return f"{head}\n{parts.prompt_helpers(lexer)}{answer}\n{inside}{closing}\n{outside}"
     head = prompt_imports(parts.prompt, answer, syntax.import_keywords)
     return f"{head}{answer[:end_of_class]}\n{inside}{answer[end_of_class:]}\n{outside}"
+
+
+def _inside_and_outside(tests: str, lexer: Lexer) -> tuple[str, str]:
+    """The part of the tests that belongs in the answer's class, and the rest.
+
+    They are split at the closing braces of classes that they did not open, and these braces are dropped.
+    """
+    sections = []
+    start = 0
+    lowest_depth = 0
+    for brace in lexer.braces(tests):
+        if not brace.opens and brace.depth < lowest_depth:
+            sections.append(tests[start : brace.offset])
+            start = brace.offset + 1
+            lowest_depth = brace.depth
+    if not sections:
+        return "", tests
+    return sections[0], "".join(sections[1:]) + tests[start:]
 
 
 def _end_of_class(text: str, definition: re.Pattern[str] | None, lexer: Lexer) -> int | None:

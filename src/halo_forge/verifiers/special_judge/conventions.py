@@ -16,8 +16,11 @@ from halo_forge.verifiers.base import JudgeContext, failure, shorten
 from halo_forge.verifiers.checkers import CheckerError, Failure
 from halo_forge.verifiers.special_judge.build import start_command
 
-_INPUT, _EXPECTED, _OUTPUT = "case/input", "case/expected", "case/output"
-_RIGHT, _WRONG = 42, 43
+_INPUT = "case/input"
+_EXPECTED = "case/expected"
+_OUTPUT = "case/output"
+_KATTIS_RIGHT = 42  # exit statuses
+_KATTIS_WRONG = 43
 # These scripts start the checker, and return the files that it wrote. Kattis files are preceded by their names, between
 # NULs.
 _WITH_FEEDBACK = (
@@ -31,7 +34,10 @@ _TESTLIB_WRONG = (1, 2, 4, 8)  # wrong answer, presentation error, output left o
 _TESTLIB_POINTS = 7
 _POINTS = re.compile(r"(?:points )?(\d+(?:\.\d+)?)")
 _CRASH = re.compile(rb"Traceback \(most recent call last\)|Exception in thread|  File \"")  # these exit with 1 too
+_NUMBER = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?")
+_OPEN_R1_FULL_POINTS = (1, 100)  # its checkers use both scales
 _ROUNDING = 1e-6  # of points
+_MAX_SHOWN = 80  # characters
 _MB = 1024 * 1024
 
 
@@ -56,7 +62,8 @@ class SpecialJudge:
         It runs with a compiler's limits, and with at least twice the answer's CPU time.
         """
         limits = context.compile_limits(address_space=False)
-        limits = replace(limits, cpu_s=max(limits.cpu_s, 2 * problem.limits.apply(context.limits).cpu_s))
+        answer_cpu_s = problem.limits.apply(context.limits).cpu_s
+        limits = replace(limits, cpu_s=max(limits.cpu_s, 2 * answer_cpu_s))
         try:
             return cls(context, checker, role, start_command(context, checker, limits))
         except JudgeError as error:
@@ -65,22 +72,34 @@ class SpecialJudge:
     def command(self, case: Case, output: bytes | None = None) -> Command:
         """The command that checks `output` or, if there is none, runs the interactor for a case."""
         files = {_INPUT: _encode(case.stdin), _EXPECTED: _encode(case.expected_output)}
-        convention, script, stdin = self.checker.convention, None, b""
+        convention = self.checker.convention
+        script = None
+        stdin = b""
         paths: tuple[str, ...]
         if convention is Convention.KATTIS:
-            paths, script, stdin = (_INPUT, _EXPECTED, "feedback/"), _WITH_FEEDBACK, output or b""
+            paths = (_INPUT, _EXPECTED, "feedback/")
+            script = _WITH_FEEDBACK
+            stdin = output or b""
         elif output is not None:
             files[_OUTPUT] = output
-            paths = (_INPUT, _EXPECTED, _OUTPUT) if convention is Convention.OPEN_R1 else (_INPUT, _OUTPUT, _EXPECTED)
+            compared = (_EXPECTED, _OUTPUT) if convention is Convention.OPEN_R1 else (_OUTPUT, _EXPECTED)
+            paths = (_INPUT, *compared)
         elif convention is Convention.TESTLIB:
-            paths, script = (_INPUT, "outfile", _EXPECTED), _WITH_OUTFILE
+            paths = (_INPUT, "outfile", _EXPECTED)
+            script = _WITH_OUTFILE
         else:
             paths = (_INPUT, _EXPECTED)
+
         argv = (*self.start.argv, *paths, *self.checker.args, *case.args)
-        limits, size_mb = self.start.limits, (sum(map(len, files.values())) + len(stdin)) // _MB
+        if script is not None:
+            argv = ("/bin/sh", "-c", script, self.role, RESULT_PATH, *argv)
+
+        # The data of the case must not use up the checker's own space.
+        size_mb = (sum(map(len, files.values())) + len(stdin)) // _MB
+        limits = self.start.limits
         return replace(
             self.start,
-            argv=argv if script is None else ("/bin/sh", "-c", script, self.role, RESULT_PATH, *argv),
+            argv=argv,
             files={**self.start.files, **files},
             stdin=stdin,
             wants_result=script is not None,
@@ -107,7 +126,8 @@ class SpecialJudge:
         """
         expected = _encode(case.expected_output)
         is_lax = self.checker.convention in (Convention.FUNCTION, Convention.OPEN_R1)
-        if not is_lax or execution.exit_code != 1 or not _CRASH.search(execution.stderr) or output == expected:
+        has_crashed = execution.exit_code == 1 and _CRASH.search(execution.stderr) is not None
+        if not is_lax or not has_crashed or output == expected:
             return False
         try:
             return self.verdict(case, self.context.run(self.command(case, expected))) is None
@@ -129,20 +149,25 @@ class SpecialJudge:
                 wrong = self._by_testlib(case, execution)
             case Convention.OPEN_R1:
                 wrong = self._by_open_r1(execution)
-        return None if wrong is None else (Outcome.WRONG_ANSWER, f"the {self.role} says: {wrong or 'wrong'}")
+        if wrong is None:
+            return None
+        return Outcome.WRONG_ANSWER, f"the {self.role} says: {wrong or 'wrong'}"
 
     def _by_kattis(self, case: Case, execution: Execution) -> str | None:
-        parts = execution.result.decode(errors="replace").split("\0")[1:]
-        feedback = {name: text.strip() for name, text in zip(parts[::2], parts[1::2], strict=False)}
-        message = feedback.get("judgemessage.txt") or feedback.get("teammessage.txt") or _text(execution.stderr)
-        if execution.exit_code not in (_RIGHT, _WRONG):
-            raise self._fault(execution, feedback.get("judgeerror.txt") or feedback.get("judgemessage.txt", ""))
-        if execution.exit_code == _WRONG:
+        feedback = _feedback_files(execution.result)
+        judge_message = feedback.get("judgemessage.txt", "")
+        message = judge_message or feedback.get("teammessage.txt") or _text(execution.stderr)
+        if execution.exit_code == _KATTIS_WRONG:
             return message
+        if execution.exit_code != _KATTIS_RIGHT:
+            raise self._fault(execution, feedback.get("judgeerror.txt") or judge_message)
         if "nextpass.in" in feedback:
             raise CheckerError(f"the {self.role} asks for another pass, and multi-pass problems are not supported")
         for name, full in (("score_multiplier.txt", 1.0), ("score.txt", case.full_score)):
-            if name in feedback and full is not None and (points := self._number(feedback[name])) < full - _ROUNDING:
+            if name not in feedback or full is None:
+                continue
+            points = self._number(feedback[name])
+            if points < full - _ROUNDING:
                 return f"{points:g} of {full:g} points. {message}"
         return None
 
@@ -150,10 +175,12 @@ class SpecialJudge:
         message = _text(execution.stderr)
         if execution.exit_code == 1 and _CRASH.match(execution.stderr):
             raise self._fault(execution)
-        if execution.exit_code in _TESTLIB_WRONG or message.startswith("partially correct"):  # with any exit status
+        is_partial = message.startswith("partially correct")  # with any exit status
+        if execution.exit_code in _TESTLIB_WRONG or is_partial:
             return message
         if execution.exit_code == _TESTLIB_POINTS:
-            return None if self._points(execution) >= self._full_points(case) - _ROUNDING else message
+            has_full_points = self._points(execution) >= self._full_points(case) - _ROUNDING
+            return None if has_full_points else message
         if execution.exit_code != 0:
             raise self._fault(execution)
         return None
@@ -168,27 +195,36 @@ class SpecialJudge:
         return float("inf") if execution.exit_code == 0 else self._points(execution)
 
     def _points(self, execution: Execution) -> float:
-        found = _POINTS.match(message := _text(execution.stderr))
+        message = _text(execution.stderr)
+        found = _POINTS.match(message)
         return self._number(message if found is None else found[1])
 
     def _by_open_r1(self, execution: Execution) -> str | None:
         if execution.exit_code != 0:
             raise self._fault(execution)
-        points = self._number(_text(execution.stdout).rpartition("\n")[2])
-        return None if points in (1, 100) else _text(execution.stderr) or f"{points:g} points"
+        last_line = _text(execution.stdout).rpartition("\n")[2]
+        points = self._number(last_line)
+        if points in _OPEN_R1_FULL_POINTS:
+            return None
+        return _text(execution.stderr) or f"{points:g} points"
 
     def _number(self, text: str) -> float:
-        if not re.fullmatch(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?", text):
-            raise CheckerError(f"the {self.role} of the problem gave {text[:80]!r} instead of a number of points")
+        if not _NUMBER.fullmatch(text):
+            shown = text[:_MAX_SHOWN]
+            raise CheckerError(f"the {self.role} of the problem gave {shown!r} instead of a number of points")
         return float(text)
 
     def _fault(self, execution: Execution, feedback: str = "") -> CheckerError:
         failed = failure(execution, self.start.limits)
         how = f"exit status 0\n{_text(execution.stderr)}" if failed is None else failed[1]
-        convention = self.checker.convention.value
-        return CheckerError(
-            shorten(f"the {self.role} of the problem ({convention}) gave no verdict: {how}\n{feedback}")
-        )
+        who = f"the {self.role} of the problem ({self.checker.convention.value})"
+        return CheckerError(shorten(f"{who} gave no verdict: {how}\n{feedback}"))
+
+
+def _feedback_files(result: bytes) -> dict[str, str]:
+    """The text of each file that `_WITH_FEEDBACK` returned, by name."""
+    parts = result.decode(errors="replace").split("\0")[1:]  # name, text, name, …
+    return {name: text.strip() for name, text in zip(parts[::2], parts[1::2], strict=False)}
 
 
 def _encode(text: str) -> bytes:
