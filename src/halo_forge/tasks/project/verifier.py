@@ -32,7 +32,7 @@ from halo_forge.tasks.project import forgery, messages, own_tests
 from halo_forge.tasks.project.applying import Patched, apply_patch
 from halo_forge.tasks.project.command import TestRun, project_command
 from halo_forge.tasks.project.expected import ExpectedTest, expected_from, has_variants, results_of
-from halo_forge.tasks.project.reports import Status, lacks_test_names
+from halo_forge.tasks.project.reports import Status, TestResult, lacks_test_names
 from halo_forge.tasks.project.setup import setup_of
 from halo_forge.tasks.workspaces import tool_variables
 from halo_forge.types import Execution, Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
@@ -44,7 +44,8 @@ from halo_forge.verifiers.safe_errors import own_exception
 _BUILD_AND_TEST_S = 55.0  # beyond the run's limit for a program, which makes a minute by default
 _NO_REPORT = "its command 'test' writes no report of a test to $REPORT"
 _TMP_MB = 1024  # beyond the tree
-_CACHE, _STORED = "references", "baseline.json"
+_CACHE = "references"
+_STORED = "baseline.json"
 _MAX_NAMED = 5  # definitions in a note
 
 
@@ -77,23 +78,30 @@ class ProjectVerifier:
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         """Apply the answer's edits to the project, run its tests, and return the verdict."""
-        project, builder = project_of(problem), VerdictBuilder(sample)
+        project = project_of(problem)
+        builder = VerdictBuilder(sample)
         key = self._key(problem)
         reference = self._reference(problem, key) if project.reference else None
         expected = [*map(ExpectedTest, project.expected_tests)] if reference is None else reference.expected
+
+        # Find the changes that count.
         is_patch = sample.form is SampleForm.PATCH
         changes = apply_patch(self._context, project, sample.text) if is_patch else edited_files(problem, sample)
         if isinstance(changes, Refusal):
             return builder.build(changes.outcome, compiled=False, detail=changes.detail, errors=changes.detail)
+        patched = changes if isinstance(changes, Patched) else None
         files = changes.files if isinstance(changes, Patched) else changes
         ignored = [path for path, text in files.items() if own_tests.belongs_to_tests(project, path, text)]
         files = {path: text for path, text in files.items() if path not in ignored}
         if forged := forgery.forges(project, problem.prompt, files, expected):
             return builder.build(Outcome.BAD_EDIT, compiled=False, detail=forged, errors=forged)
-        run = self._run(problem, files, changes if isinstance(changes, Patched) else None)
+
+        run = self._run(problem, files, patched)
         if reference is None and has_variants(expected, run.tests):
             expected = self._untouched(problem).expected
         verdict = _verdict(run, project, expected, self._limits(problem), builder)
+
+        # A failure may be the machine's, and a pass may be faked.
         if not verdict.passed:
             self._check_project(problem, key, run, expected)
             notes = _notes_on_edits(project, {} if is_patch else files, ignored)
@@ -117,7 +125,10 @@ class ProjectVerifier:
             return False
         if forgery.is_cut_short(run):
             return True
-        return not forgery.has_summary(run) and (reference or self._untouched(problem)).has_summary
+        if forgery.has_summary(run):
+            return False
+        baseline = reference or self._untouched(problem)
+        return baseline.has_summary
 
     def _check_project(self, problem: Problem, key: str, run: TestRun, expected: Sequence[ExpectedTest]) -> None:
         """Raise `JudgeError` if the failure of this run is the project's or the machine's."""
@@ -131,16 +142,17 @@ class ProjectVerifier:
             return
         if faults:  # the machine may have changed since the reference passed
             self._reference(problem, key, trusts_cache=False)
-        has_missing = any(test.status is Status.MISSING for test in results_of(expected, run.tests))
-        if has_missing and len(run.tests) >= len(expected):
+        # Enough tests ran, but under other names. The names may differ in each run.
+        if _missing(expected, run.tests) and len(run.tests) >= len(expected):
             self._check_names_are_stable(problem, key, expected)
 
     def _check_names_are_stable(self, problem: Problem, key: str, expected: Sequence[ExpectedTest]) -> None:
         with self._locks[key]:
             if key not in self._repeated:
-                again = results_of(expected, self._run(problem, project_of(problem).reference).tests)
+                again = self._run(problem, project_of(problem).reference)
+                missing = _missing(expected, again.tests)
                 self._repeated.add(key)
-                if name := next((test.name for test in again if test.status is Status.MISSING), None):
+                if missing and (name := missing[0].name):
                     self._of_reference[key] = (
                         f"the test {quote(name)} has another name in each run; give it a fixed one, or name the tests "
                         "in 'expected_tests'"
@@ -149,11 +161,13 @@ class ProjectVerifier:
 
     def dependencies(self, problem: Problem) -> list[Dependency]:
         """The packages of a problem, followed by its setup. Which setup that is depends on the packages' versions."""
-        project, packages = problem.project, packages_of(problem.project)
+        project = problem.project
+        packages = packages_of(project)
         if project is None or project.dependencies.setup is None:
             return packages
         run = partial(self._execute, dependencies=packages)
-        return [*packages, setup_of(project, problem.language, packages, self._versions.get(problem.language, {}), run)]
+        versions = self._versions.get(problem.language, {})
+        return [*packages, setup_of(project, problem.language, packages, versions, run)]
 
     def in_order_of_preparing(self, problems: Iterable[Problem]) -> Iterator[Dependency]:
         """Yield each dependency of the problems once. The caller must install it before taking the next.
@@ -165,7 +179,8 @@ class ProjectVerifier:
             packages = packages_of(problem.project)
             yield from (package for package in packages if package not in seen)
             seen.update(packages)
-            if all((state := package.state()) and state.version for package in packages):
+            states = (package.state() for package in packages)
+            if all(state and state.version for state in states):
                 setups = set(self.dependencies(problem)) - seen
                 yield from setups
                 seen |= setups
@@ -173,10 +188,12 @@ class ProjectVerifier:
     def _key(self, problem: Problem) -> str:
         """The cache key for the reference solution's result: everything that this result depends on."""
         try:
-            versions = {**self._versions.get(problem.language, {}), **store.versions(self.dependencies(problem))}
+            of_dependencies = store.versions(self.dependencies(problem))
         except DependencyError as error:
             raise JudgeError(str(error)) from error
-        machine = (__version__, self._context.sandbox.tier, versions, self._python.version, self._python.packages)
+        versions = {**self._versions.get(problem.language, {}), **of_dependencies}
+        python = self._python
+        machine = (__version__, self._context.sandbox.tier, versions, python.version, python.packages)
         content = (problem.hash, project_of(problem).reference, self._limits(problem), machine, _STORED)
         return hashlib.sha256(ascii(content).encode()).hexdigest()
 
@@ -191,27 +208,33 @@ class ProjectVerifier:
                 if trusts_cache and speedups_enabled():
                     with suppress(OSError, ValueError, TypeError):
                         return _load(cache_path(_CACHE, key))
-                self._of_reference[key] = found = self._try_reference(problem)
+                found = self._try_reference(problem)
+                self._of_reference[key] = found
                 if not isinstance(found, str):
                     with suppress(JudgeError):  # only time is lost
                         cached_directory(_CACHE, key, partial(_store, found), cache_error)
-        if isinstance(found := self._of_reference[key], str):
+        found = self._of_reference[key]
+        if isinstance(found, str):
             raise JudgeError(found)
         return found
 
     def _try_reference(self, problem: Problem) -> _Baseline | str:
+        """Run the tests with the reference solution. Returns the result, or why it can't serve as a baseline."""
         project = project_of(problem)
         run = self._run(problem, project.reference)
         tests = own_tests.without_reference_tests(project, run.tests)
         expected = expected_from(project.expected_tests, tests)
-        verdict = _verdict(run, project, expected, self._limits(problem), VerdictBuilder(Sample(problem.id, 0, "")))
+        builder = VerdictBuilder(Sample(problem.id, 0, ""))
+        verdict = _verdict(run, project, expected, self._limits(problem), builder)
         if run.tests and not tests:
             return "all tests of the project are in its reference's own files, which no model sees; add hidden tests"
-        if verdict.passed and (own := [one for one in results_of(expected, tests) if one.status is Status.MISSING]):
+        if verdict.passed and (own := _missing(expected, tests)):
             return f"the expected test {quote(own[0].name)} is in the reference's own files, which no model sees"
         if verdict.passed and (project.expected_tests or run.execution.exit_code == 0):
             return _Baseline(expected, forgery.has_summary(run))
-        cause = min(_signs_of_a_fault(run, project, expected), default=verdict.outcome.replace("_", " "))
+
+        faults = _signs_of_a_fault(run, project, expected)
+        cause = min(faults, default=verdict.outcome.replace("_", " "))
         if verdict.passed:
             cause = f"exit status {run.execution.exit_code}"
         elif tests and all(test.status is Status.SKIPPED for test in tests):
@@ -223,10 +246,12 @@ class ProjectVerifier:
     def _untouched(self, problem: Problem) -> _Baseline:
         with self._locks[problem.hash]:
             if problem.hash not in self._of_untouched:
-                project, run = project_of(problem), self._run(problem, {})
+                project = project_of(problem)
+                run = self._run(problem, {})
                 expected = expected_from(project.expected_tests, run.tests)
-                faults = _signs_of_a_fault(run, project, expected, is_whole=len(run.tests) >= len(expected))
-                self._of_untouched[problem.hash] = _Baseline(expected, forgery.has_summary(run), frozenset(faults))
+                is_whole = len(run.tests) >= len(expected)
+                faults = frozenset(_signs_of_a_fault(run, project, expected, is_whole=is_whole))
+                self._of_untouched[problem.hash] = _Baseline(expected, forgery.has_summary(run), faults)
         return self._of_untouched[problem.hash]
 
     def _run(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None = None) -> TestRun:
@@ -238,12 +263,16 @@ class ProjectVerifier:
 
     def _execute(self, command: Command, dependencies: Sequence[Dependency]) -> Execution:
         """Run a command that sees all tools, and these dependencies."""
-        directories = [*self._python.read_only, *all_tools().directories, *([store.root()] if dependencies else [])]
+        directories = [*self._python.read_only, *all_tools().directories]
+        if dependencies:
+            directories.append(store.root())
+        read_only = tuple(dict.fromkeys(directories))
         env = tool_variables(self._python, dependencies)
-        return self._context.run(replace(command, read_only=tuple(dict.fromkeys(directories)), env=env))
+        return self._context.run(replace(command, read_only=read_only, env=env))
 
     def _limits(self, problem: Problem) -> ResourceLimits:
-        limits, compiling = problem.limits.apply(project_limits(self._context.limits)), self._context.compile_limits()
+        limits = problem.limits.apply(project_limits(self._context.limits))
+        compiling = self._context.compile_limits()
         tree_mb = sum(map(len, project_of(problem).tree.files.values())) // MEBIBYTE
         return replace(
             compiling,
@@ -261,14 +290,14 @@ def _notes_on_edits(project: Project, files: Mapping[str, str], ignored: Sequenc
         yield f"changes to the tests and their configuration were left out: {', '.join(ignored)}"
     for path, text in files.items():
         if dropped := recaps.dropped_definitions(text, project.text(path) or ""):
-            yield f"{path} no longer defines {', '.join(dropped[:_MAX_NAMED])}; a code block replaces the whole file"
+            names = ", ".join(dropped[:_MAX_NAMED])
+            yield f"{path} no longer defines {names}; a code block replaces the whole file"
 
 
 def project_limits(usual: Limits) -> Limits:
     """The limits for building and testing together, in a run that has the `usual` ones for a program."""
-    return replace(
-        usual, cpu_s=_BUILD_AND_TEST_S + usual.cpu_s, memory_mb=max(usual.compile_memory_mb, usual.memory_mb)
-    )
+    memory_mb = max(usual.compile_memory_mb, usual.memory_mb)
+    return replace(usual, cpu_s=_BUILD_AND_TEST_S + usual.cpu_s, memory_mb=memory_mb)
 
 
 def project_of(problem: Problem) -> Project:
@@ -293,15 +322,15 @@ def _verdict(
     failed = [test for test in results if test.status is not Status.PASSED]
     none_ran = all(test.status is Status.MISSING for test in results)
     ended = failure(run.execution, limits)
-    # A test file that can't be loaded is reported under a name that nobody expects.
-    not_loaded = [test.message for test in run.tests if test.status is Status.FAILED and none_ran]
-    output = "\n".join([*not_loaded, run.output]).strip()
-    if none_ran and not run.tests and not run.report.startswith("<"):
-        output = f"{output}\n{run.report}".strip()
-    limit = "" if ended is None or run.execution.killed_by is None else f"the commands {ended[1]}\n"
+    output = _output_with_load_errors(run) if none_ran else run.output.strip()
+    limit = ""  # a line about the limit that stopped the run
+    if ended is not None and run.execution.killed_by is not None:
+        limit = f"the commands {ended[1]}\n"
+
     if not run.built or (none_ran and not limit and messages.says_not_compiled(output)):
         errors = limit + messages.compiler_errors(output, project)
         return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=limit + output, errors=errors)
+
     build = partial(builder.build, compiled=True, cpu_s=run.execution.cpu_s, total=len(results))
     if ended is not None and limit:
         return build(ended[0], detail=limit + run.output, errors=limit, passed=0)
@@ -309,22 +338,43 @@ def _verdict(
         return build(Outcome.ACCEPTED, passed=len(results))
     if run.is_report_cut:
         return build(Outcome.OUTPUT_LIMIT, detail="the report of the tests is too long", passed=0)
+
     crash = Outcome.RUNTIME_ERROR if ended is None else ended[0]
     # The answer has run, so the output may be its own and have what it saw of the tests.
-    known = "\n".join(
-        [builder.answer, *(project.text(path) or "" for path in project.paths() if project.is_editable(path))]
-    )
+    editable = (project.text(path) or "" for path in project.paths() if project.is_editable(path))
+    known = "\n".join([builder.answer, *editable])
     if none_ran:
         detail = f"{messages.NO_TEST_REPORTED} (exit status {run.execution.exit_code})\n"
         errors = f"{messages.NO_TEST_REPORTED}\n{own_exception(output, known)}"
         return build(crash, detail=detail + output, errors=errors, passed=0)
+
+    detail = messages.failure_details(failed, len(results))
     has_ended_early = any(test.status is Status.MISSING for test in failed)
-    return build(
-        crash if has_ended_early else Outcome.RUNTIME_ERROR if messages.crashed(failed[0]) else Outcome.WRONG_ANSWER,
-        detail=messages.failure_details(failed, len(results)) + (f"\n\n{run.output}" if has_ended_early else ""),
-        errors=messages.failed_tests(failed, len(results), known),
-        passed=len(results) - len(failed),
-    )
+    if has_ended_early:
+        outcome = crash
+        detail += f"\n\n{run.output}"
+    elif messages.crashed(failed[0]):
+        outcome = Outcome.RUNTIME_ERROR
+    else:
+        outcome = Outcome.WRONG_ANSWER
+    errors = messages.failed_tests(failed, len(results), known)
+    return build(outcome, detail=detail, errors=errors, passed=len(results) - len(failed))
+
+
+def _output_with_load_errors(run: TestRun) -> str:
+    """The output of a run in which no expected test ran, with what its report says about the cause."""
+    # A test file that can't be loaded is reported under a name that nobody expects.
+    not_loaded = [test.message for test in run.tests if test.status is Status.FAILED]
+    output = "\n".join([*not_loaded, run.output]).strip()
+    is_xml = run.report.startswith("<")
+    if run.tests or is_xml:
+        return output
+    return f"{output}\n{run.report}".strip()
+
+
+def _missing(expected: Sequence[ExpectedTest], tests: Sequence[TestResult]) -> list[TestResult]:
+    """The expected tests that are not among the reported `tests`."""
+    return [test for test in results_of(expected, tests) if test.status is Status.MISSING]
 
 
 def _signs_of_a_fault(
@@ -341,7 +391,8 @@ def _signs_of_a_fault(
     elif run.execution.exit_code == 0 and not run.tests:
         signs.add(_NO_REPORT)
     elif run.execution.exit_code == 0 or is_whole:
-        absent = (test for test in results_of(expected, run.tests) if test.status in (Status.MISSING, Status.SKIPPED))
+        results = results_of(expected, run.tests)
+        absent = (test for test in results if test.status in (Status.MISSING, Status.SKIPPED))
         signs |= {f"the test {quote(test.name)} is not run" for test in absent}
     return signs
 
