@@ -20,6 +20,7 @@ from pathlib import Path
 import psutil
 
 from halo_forge._util.cache import directory_bytes
+from halo_forge._util.scripts import shell_script
 from halo_forge.errors import JudgeError
 from halo_forge.problems import load_problems
 from halo_forge.project import Instance
@@ -42,7 +43,8 @@ def bare_seconds(prepared: Prepared, *, with_bytecode: bool) -> float:
     with tempfile.TemporaryDirectory() as directory:
         for name, content in {**archives, "gold": prepared.instance.gold.encode(), "eval.sh": timed.encode()}.items():
             Path(directory, name).write_bytes(content)
-        shell = checkout.ENTER + checkout.UNPACK + "git apply ../gold && bash ../eval.sh 9>&1 >&2 8>/dev/null"
+        shell = shell_script(checkout.__package__, checkout.ENTER, checkout.UNPACK)
+        shell += "git apply ../gold && bash ../eval.sh 9>&1 >&2 8>/dev/null"
         env = {
             **prepared.tools.env,
             "TMPDIR": directory,

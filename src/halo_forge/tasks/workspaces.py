@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from halo_forge._util.scripts import shell_script
 from halo_forge.dependencies import store
 from halo_forge.dependencies.store import Dependency
 from halo_forge.errors import JudgeError, SandboxError, last_line
@@ -26,12 +27,6 @@ _DISK_MB = 4096
 _MIN_MEMORY_MB = 4096
 _MIN_PROCESSES = 512
 _SET_UP_S = 600
-# With fixed dates, the commit has the same hash in every episode.
-_FIRST_COMMIT = """
-export GIT_AUTHOR_DATE='2020-01-01T00:00:00Z' GIT_COMMITTER_DATE='2020-01-01T00:00:00Z'
-git init -q --template= && git config user.name agent && git config user.email agent@localhost &&
-git config gc.auto 0 && git add -Af && git commit -q --allow-empty -m 'Start the task'
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +74,8 @@ def open_tree(context: JudgeContext, problem: Problem, tree: Tree, path: str, su
             disk_mb=_DISK_MB,
             processes=max(_MIN_PROCESSES, problem.limits.processes or 0),
         )
-    run_set_up(workspace, _FIRST_COMMIT, "git could not be set up in the workspace")
+    first_commit = shell_script(__package__, "workspaces.sh")
+    run_set_up(workspace, first_commit, "git could not be set up in the workspace")
     return workspace
 
 

@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from halo_forge._util.scripts import shell_script
 from halo_forge.errors import JudgeError, last_line
 from halo_forge.project import Project, Tree
 from halo_forge.sandbox.base import RESULT_PATH, WORKDIR, Command, ResourceLimits
@@ -21,21 +22,6 @@ from halo_forge.types import Execution
 
 MAX_REPORT_BYTES = 32 * 1024 * 1024
 _DIRECTORY = "project"
-_SCRIPT = f"""
-result=$1 build=$2 test=$3
-export REPORT="$PWD/report"
-mkdir {_DIRECTORY} && cd {_DIRECTORY} && tar -xof - || exit
-exec </dev/null
-printf '%s\\n' "$PWD" >>"$result"
-/bin/sh -c "$build" || exit
-printf built >>"$result"
-/bin/sh -c "$test"
-status=$?
-for file in "$REPORT" "$REPORT"/*; do
-    if [ -f "$file" ]; then printf '\\0'; cat "$file"; fi
-done | head -c {MAX_REPORT_BYTES} >>"$result"
-exit $status
-"""
 _TIME = 1_600_000_000  # of the tree's files; the changed ones are newer, so that make rebuilds what depends on them
 _COLOURS = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
 
@@ -89,8 +75,11 @@ def project_command(
     env: Mapping[str, str],
 ) -> Command:
     """The command for a project with these files changed."""
+    script = shell_script(__package__, "command.sh")
+    build = project.build or ":"
+    test = with_test_names(project.test)
     return Command(
-        argv=("/bin/sh", "-c", _SCRIPT, "project", RESULT_PATH, project.build or ":", with_test_names(project.test)),
+        argv=("/bin/sh", "-c", script, "project", RESULT_PATH, build, test, _DIRECTORY, str(MAX_REPORT_BYTES)),
         limits=limits,
         stdin=archive(project, changed),
         wants_result=True,

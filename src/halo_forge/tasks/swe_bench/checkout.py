@@ -14,6 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
 
+from halo_forge._util.scripts import shell_script
 from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import JudgeError, last_line
 from halo_forge.project import Tree
@@ -22,13 +23,20 @@ from halo_forge.sandbox.environment import PATH, speedups_enabled
 from halo_forge.tasks.repository.originals import Originals
 from halo_forge.tasks.swe_bench import script
 from halo_forge.tasks.swe_bench.clones import Clone, Tick
-from halo_forge.tasks.swe_bench.environments import LAYER_VARIABLE, Environment
+from halo_forge.tasks.swe_bench.environments import Environment
 from halo_forge.tasks.swe_bench.recipes import Recipe
 from halo_forge.types import Execution
 from halo_forge.verifiers.base import JudgeContext, failure
 from halo_forge.verifiers.registry import all_tools
 
-GIT, FILES, LAYER, BYTECODE = "git.tar", "files.tar.gz", "layer.tar.gz", "bytecode.tar.gz"
+# The shell scripts of this package spell out the first three names.
+GIT = "git.tar"
+FILES = "files.tar.gz"
+LAYER = "layer.tar.gz"
+BYTECODE = "bytecode.tar.gz"
+# Scripts that other scripts start with; see `shell_script`.
+ENTER = "enter.sh"
+UNPACK = "unpack.sh"
 OFFICIAL_TIMEOUT_S = 1800.0
 LIMITS = ResourceLimits(
     cpu_s=OFFICIAL_TIMEOUT_S,
@@ -52,42 +60,6 @@ _ENV = {
     **dict.fromkeys(("GIT_AUTHOR_EMAIL", "GIT_COMMITTER_EMAIL"), "setup@swebench.invalid"),
     **dict.fromkeys(("OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS", "MKL_NUM_THREADS", "NUMEXPR_NUM_THREADS"), "1"),
 }
-
-# Each of these scripts starts in the tree. The files that it is given are in $TMPDIR.
-ENTER = f"""
-mkdir -p "$TMPDIR/testbed" && cd "$TMPDIR/testbed" || exit
-export TESTBED="$PWD" {LAYER_VARIABLE}="$TMPDIR/env" PATH="$TMPDIR/env/bin:$PATH"
-[ -z "$IMPORT_FROM_TREE" ] || export PYTHONPATH="$PWD:$PWD/src"
-"""
-UNPACK = f"""
-[ ! -f "$TMPDIR/{FILES}" ] || tar -xozif "$TMPDIR/{FILES}" --strip-components=1 || exit
-tar -xof "$TMPDIR/{GIT}" && git read-tree HEAD && tar -xozf "$TMPDIR/{LAYER}" -C "$TMPDIR" || exit
-(cd "$TMPDIR" && xargs -0r sed -i "s|@TESTBED@|$OLDPWD|g; s|@LAYER@|$TMPDIR/env|g" <env/moved) || exit
-"""
-# The files keep their dates in the archive. So stored bytecode fits them, and a build sees only an answer's as new.
-_INSTALL = f"""
-set -o pipefail
-result=$1 commit=$2 tag=$3 pre_install=$4 install=$5 python=$6 minor=$7
-{ENTER}
-git init --quiet --template= && git symbolic-ref HEAD refs/heads/main && cp "$TMPDIR"/pack-* .git/objects/pack || exit
-echo "$commit" >.git/shallow && git -c core.logAllRefUpdates=false reset --quiet --hard "$commit" || exit
-[ -z "$tag" ] || git tag "$tag"
-mkdir -p ../env/bin || exit
-if [ -n "$python" ]; then
-    mkdir -p "../env/lib/python$minor/site-packages"
-    printf 'home = %s\\ninclude-system-site-packages = true\\n' "${{python%/*}}" >../env/pyvenv.cfg
-    for name in python python3 "python$minor"; do ln -s "$python" "../env/bin/$name"; done
-fi
-bash -c "$pre_install" </dev/null
-git commit --quiet --all --allow-empty --message SWE-bench || exit
-bash -c "$install" </dev/null 2>&1 || exit
-git diff --quiet || git commit --quiet --all --amend --no-edit || exit
-rm -f .git/index && tar -cf ../{GIT} .git && cd .. || exit
-tar --anchored --exclude=testbed/.git --no-anchored --exclude=__pycache__ -cf - testbed | gzip -1 >{FILES} || exit
-grep -rIlFZ "$TMPDIR/" env >moved
-xargs -0r sed -i "s|$TESTBED|@TESTBED@|g; s|$TMPDIR/env|@LAYER@|g" <moved
-mv moved env && tar -cf - env | gzip -1 >{LAYER} && tar -cf - {GIT} {FILES} {LAYER} >>"$result"
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,7 +149,8 @@ def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: 
     arguments = [commit, clone.last_tag(commit) or "", pre_install, script.adapted_command(recipe.install or ":")]
     arguments += [] if environment is None else [str(environment.python), environment.minor_version]
     wheels = Wheels(environment, clone.repository, tick)
-    while (ended := failure(execution := tools.run(_INSTALL, *arguments, files=pack), LIMITS)) is not None:
+    shell = shell_script(__package__, ENTER, "install.sh")
+    while (ended := failure(execution := tools.run(shell, *arguments, files=pack), LIMITS)) is not None:
         if execution.killed_by is not None:
             raise DependencyError(f"installing the commit {ended[1]}")
         if not wheels.fetch_lacking(execution.stdout):

@@ -21,7 +21,7 @@ from halo_forge.tasks.swe_bench import cache
 from halo_forge.tasks.swe_bench.clones import Tick
 from halo_forge.tasks.swe_bench.recipes import Pins, own_package, package_name
 
-LAYER_VARIABLE = "SWE_LAYER"
+LAYER_VARIABLE = "SWE_LAYER"  # enter.sh sets it
 NAME_PREFIX = "environment "
 LEFT_OUT_FILE = "left-out.json"
 _FORMAT = 1  # increase it when `build` makes something else of the same pins

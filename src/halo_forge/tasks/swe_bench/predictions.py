@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
+from halo_forge._util.scripts import shell_script
 from halo_forge.answers.edits.changes import BadEdit
 from halo_forge.answers.extract.blocks import find_fences
 from halo_forge.errors import JudgeError, last_line
@@ -25,33 +26,8 @@ from halo_forge.tasks.swe_bench.checkout import ENTER, GIT, LIMITS, Tools, read_
 from halo_forge.types import Sample, SampleForm
 
 _LIMITS = replace(LIMITS, cpu_s=120, file_mb=256, output_bytes=4 * 1024**2)
-_NOT_APPLIED = 65  # an exit status
+_NOT_APPLIED = 65  # an exit status of predictions.sh
 _DIFF_START = re.compile(r"^(?:diff --git |--- \S.*\n\+\+\+ )", re.M)
-# The first attempt needs no tree. The others are the official ones, in their order.
-_APPLY = f"""
-result=$1 patch=$TMPDIR/patch
-{ENTER}
-tar -xof "$TMPDIR/{GIT}" && git read-tree HEAD && git config core.protectNTFS false || exit
-clean() {{ git checkout --quiet -- .; git clean --quiet -fd; true; }}
-if ! git apply --cached "$patch"; then
-    command -v patch >/dev/null || {{ echo 'the program patch is not installed' >&2; exit 1; }}
-    git reset --quiet --hard || exit
-    {{
-        git apply "$patch" ||
-            git apply --3way "$patch" ||
-            {{ clean && git apply --reject "$patch"; }} ||
-            {{ clean && patch --batch --forward --fuzz=5 --no-backup-if-mismatch -p1 -i "$patch"; }} ||
-            git apply --check --reverse "$patch"
-    }} &>/dev/null </dev/null || exit {_NOT_APPLIED}
-    git add --all --force || exit {_NOT_APPLIED}
-fi
-changed() {{ git diff --cached --name-only --no-renames --ignore-submodules -z "$@"; }}
-mkdir -p ../out/new ../out/old && changed --diff-filter=D >../out/deleted || exit
-changed --diff-filter=DMT >../before || exit
-changed --diff-filter=d | git checkout-index -z --stdin --prefix=../out/new/ || exit {_NOT_APPLIED}
-git read-tree HEAD && git checkout-index -z --stdin --prefix=../out/old/ <../before || exit {_NOT_APPLIED}
-tar -C ../out -cf - deleted new old >>"$result"
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +63,8 @@ def apply(patch: str, git: bytes, tools: Tools) -> Applied:
     content = encoded(patch)
     if len(content) > MAX_PATCH_BYTES:
         raise BadEdit(f"the patch has more than {MAX_PATCH_BYTES // 1024**2} MB")
-    execution = tools.run(_APPLY, files={GIT: git, "patch": content}, limits=_LIMITS)
+    shell = shell_script(__package__, ENTER, "predictions.sh")
+    execution = tools.run(shell, files={GIT: git, "patch": content}, limits=_LIMITS)
     if execution.exit_code == _NOT_APPLIED or execution.killed_by is not None:
         raise BadEdit(f"the patch can't be applied\n{execution.stderr.decode(errors='replace')}")
     if execution.exit_code != 0:

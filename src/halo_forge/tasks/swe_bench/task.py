@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from halo_forge._util.scripts import shell_script
 from halo_forge.events import Listener
 from halo_forge.plan import Download
 from halo_forge.project import Instance
@@ -18,13 +19,6 @@ from halo_forge.tasks.swe_bench.set_up import missing_downloads, prepare_instanc
 from halo_forge.tasks.swe_bench.verifier import InstanceVerifier
 from halo_forge.tasks.workspaces import existing, run_set_up, sandbox_failures
 from halo_forge.types import Answer, Problem, Sample, Verdict
-
-_SET_UP = f"""
-{checkout.UNPACK}
-rm -f "$TMPDIR"/{{{checkout.GIT},{checkout.FILES},{checkout.LAYER}}}
-git update-index -q --refresh
-git config gc.auto 0
-"""
 
 
 class InstanceTask:
@@ -56,7 +50,8 @@ class InstanceTask:
                 disk_mb=checkout.LIMITS.tmp_mb,
                 processes=checkout.LIMITS.processes,
             )
-        run_set_up(workspace, _SET_UP, "the tree could not be made")
+        set_up = shell_script(__package__, checkout.UNPACK, "task.sh")
+        run_set_up(workspace, set_up, "the tree could not be made")
         return workspace
 
     def answer(self, problem: Problem, workspace: Workspace) -> Answer:

@@ -17,6 +17,7 @@ from functools import partial
 from pathlib import Path, PurePosixPath
 
 from halo_forge import __version__
+from halo_forge._util.scripts import shell_script
 from halo_forge.answers.edits.changes import BadEdit
 from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import Cancelled, JudgeError, UserError, last_line, pluralise, quote
@@ -41,18 +42,6 @@ _TIME_FACTOR, _SPARE_S = 10, 55.0  # an answer's CPU time: this multiple of gold
 _SHOWN_OUTPUT = 1500  # characters from the end of the log
 _INERT = (".py", ".pyi", ".txt", ".rst", ".md", ".html")  # an editable installation sees changes to these by itself
 _SAYS_PASSED = re.compile(r"\b[1-9]\d* passed\b|^OK\b", re.M)  # in the last line of pytest or unittest
-_TEST = f"""
-exec 8>>"$1"
-keeps_bytecode=$2
-{checkout.ENTER}
-{checkout.UNPACK}
-echo unpacked >&8
-xargs -0r rm -f -- <"$TMPDIR/deleted" || exit
-tar -xof "$TMPDIR/changes.tar" --recursive-unlink --unlink-first --warning=no-timestamp || exit
-echo changed >&8
-bash "$TMPDIR/eval.sh" 9>&1 >&2 </dev/null
-[ -n "$keeps_bytecode" ] && cd .. && find testbed -path '*/__pycache__/*.pyc' -print0 | tar --null -T - -cf - >&8
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -277,7 +266,8 @@ def _test(prepared: Prepared, changes: Changes, limits: ResourceLimits, *, keeps
     is_installed = " -e " in install and all(_is_inert(path) for path in changes) and speedups_enabled()
     adapted = script.adapted(prepared.script, without=install if is_installed else None)
     files = {**prepared.archives(), **change_files(changes), "eval.sh": adapted.encode(errors="replace")}
-    execution = prepared.tools.run(_TEST, "1" * keeps_bytecode, files=files, limits=limits)
+    shell = shell_script(__package__, checkout.ENTER, checkout.UNPACK, "verifier.sh")
+    execution = prepared.tools.run(shell, "1" * keeps_bytecode, files=files, limits=limits)
     stage, _, rest = execution.result.partition(b"\n")
     if stage != b"unpacked":
         why = last_line(execution.stderr) or f"it reached the limit of {execution.killed_by}"

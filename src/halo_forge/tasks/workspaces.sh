@@ -1,0 +1,10 @@
+# Makes the files of a new workspace a git repository with one commit. halo_forge.tasks.workspaces runs it there.
+
+# With fixed dates, the commit has the same hash in every episode.
+export GIT_AUTHOR_DATE='2020-01-01T00:00:00Z' GIT_COMMITTER_DATE='2020-01-01T00:00:00Z'
+git init -q --template= &&
+    git config user.name agent &&
+    git config user.email agent@localhost &&
+    git config gc.auto 0 &&
+    git add -Af &&
+    git commit -q --allow-empty -m 'Start the task'
