@@ -33,8 +33,10 @@ CREATE TABLE samples (problem TEXT, result INTEGER, sample TEXT, try INTEGER, ra
 CREATE INDEX in_order ON samples (problem, try, rank);
 CREATE INDEX by_sample ON samples (problem, result, sample, try);
 """
+_COUNT = "SELECT count(*) FROM samples WHERE problem = ?"
 _IN_ORDER = "SELECT result, sample, try, data FROM samples WHERE problem = ? ORDER BY try, rank"
 _EARLIER = "SELECT data FROM samples WHERE problem = ? AND result = ? AND sample = ? AND try < ? ORDER BY try"
+_DIGEST_BYTES = 16
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +65,8 @@ class SampleIndex:
     def __init__(self, path: Path, seed: int) -> None:
         self.unknown_ends = 0
         self.has_tools = False
-        self._path, self._seed = path, seed
+        self._path = path
+        self._seed = seed
         self._system_prompts: list[str | None] = []  # by result
         self._database = sqlite3.connect(path)
 
@@ -87,32 +90,40 @@ class SampleIndex:
         self._database.executemany("INSERT INTO samples VALUES (?, ?, ?, ?, ?, ?)", rows)
 
     def _rows(self, source: Source, number: int, cancel: threading.Event) -> Iterator[tuple[object, ...]]:
-        result, files = source.result, RunFiles.of(source.path)
+        """A row of the table for each try in `source`, which is the result with this `number`."""
+        result = source.result
+        files = RunFiles.of(source.path)
         hashes = {problem.id: problem.hash for problem in source.problem_set.problems}
         scope = Scope(hashes, result.setting("samples"))
-        first = (judged for judged in read_samples_file(files.samples) if scope.has(judged.sample.key))
-        scores = Counter[tuple[str, float | None]]()
-        for attempt, judged in read_tries(files, result.feedback, result.most_tries, first):
+        first_tries = (judged for judged in read_samples_file(files.samples) if scope.has(judged.sample.key))
+        scores = Counter[tuple[str, float | None]]()  # of first tries, by problem id and score
+        for attempt, judged in read_tries(files, result.feedback, result.most_tries, first_tries):
             if cancel.is_set():
                 raise Cancelled("stopped")
-            sample, verdict = replace(judged.sample, token_ids=None), judged.verdict
-            scores[sample.problem_id, verdict.score] += attempt == 1
-            self.unknown_ends += sample.finish_reason is FinishReason.UNKNOWN
-            self.has_tools |= sample.episode is not None and sample.episode.format is AgentFormat.TOOLS
-            candidate = TrainingCandidate(sample, verdict, cycle=number + 1, of_base=False)
+            sample = replace(judged.sample, token_ids=None)
+            if attempt == 1:
+                scores[sample.problem_id, judged.verdict.score] += 1
+            if sample.finish_reason is FinishReason.UNKNOWN:
+                self.unknown_ends += 1
+            if sample.episode is not None and sample.episode.format is AgentFormat.TOOLS:
+                self.has_tools = True
+            candidate = TrainingCandidate(sample, judged.verdict, cycle=number + 1, of_base=False)
             rank = random_key(candidate, self._seed)
-            yield hashes[sample.problem_id], number, str(sample.index), attempt, rank, pickle.dumps(candidate)
+            data = pickle.dumps(candidate)
+            yield hashes[sample.problem_id], number, str(sample.index), attempt, rank, data
+
+        # The samples belong to this result only if they add up to its counts.
         counts = result.problems or {}
-        if any(
-            (scores[name, 1], scores[name, 0]) != (counts[name].c, counts[name].n - counts[name].c) for name in hashes
-        ):
-            raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
+        for name in hashes:
+            passed = counts[name].c
+            failed = counts[name].n - passed
+            if scores[name, 1] != passed or scores[name, 0] != failed:
+                raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
 
     def count(self, problem: Problem) -> int:
         """The number of a problem's samples, later tries included."""
-        return int(
-            self._database.execute("SELECT count(*) FROM samples WHERE problem = ?", [problem.hash]).fetchone()[0]
-        )
+        (count,) = self._database.execute(_COUNT, [problem.hash]).fetchone()
+        return int(count)
 
     def select(self, problem: Problem, form: str, cap: int, dropped: Counter[str]) -> list[Answer]:
         """At most `cap` accepted answers to a problem, and as many failed ones if the format `form` has them.
@@ -123,7 +134,8 @@ class SampleIndex:
         kept = []
         for result, index, attempt, data in self._database.execute(_IN_ORDER, [problem.hash]):
             candidate: TrainingCandidate = pickle.loads(data)
-            sample, passed = candidate.sample, candidate.verdict.passed
+            sample = candidate.sample
+            passed = candidate.verdict.passed
             reason = _unusable(candidate, attempt, form)
             if reason is None:
                 asked = problem.in_try(self._history(problem, result, index, attempt, sample))
@@ -135,6 +147,7 @@ class SampleIndex:
         return kept
 
     def _history(self, problem: Problem, result: int, index: str, attempt: int, last: Sample) -> tuple[Turn, ...]:
+        """The tries before `last`, each with the feedback that it got. That feedback is stored with the next try."""
         if attempt == 1:
             return ()
         found = self._database.execute(_EARLIER, [problem.hash, result, index, attempt])
@@ -145,7 +158,8 @@ class SampleIndex:
 
 def _unusable(candidate: TrainingCandidate, attempt: int, form: str) -> str | None:
     """Why a format cannot use a sample, whatever the other samples are; ``None`` if it can."""
-    sample, verdict = candidate.sample, candidate.verdict
+    sample = candidate.sample
+    verdict = candidate.verdict
     if verdict.score is None:
         return Dropped.NOT_JUDGED
     if form == "sft" and not verdict.passed:
@@ -160,10 +174,11 @@ def _unusable(candidate: TrainingCandidate, attempt: int, form: str) -> str | No
         return Dropped.CUT_OFF
     if form == "pairs" and attempt > 1:
         return "a later try, whose prompt no other answer has"
-    return None if split_thinking(sample)[1].strip() else "empty"
+    answer = split_thinking(sample)[1]
+    return None if answer.strip() else "empty"
 
 
 def _digest(problem: Problem, sample: Sample) -> bytes:
     """Identifies a sample's program. Two episodes are the same if they end with the same patch."""
     program = sample.text if sample.form is SampleForm.PATCH else normalised_program(problem, sample)
-    return hashlib.sha256(repr(program).encode()).digest()[:16]
+    return hashlib.sha256(repr(program).encode()).digest()[:_DIGEST_BYTES]

@@ -16,6 +16,9 @@ from halo_forge.errors import ProblemFileError, quote
 
 # The date keys of LiveCodeBench, LeetCodeDataset, Codeforces, and the sets that are made from a repository.
 DATE_KEYS = ("contest_date", "estimated_date", "contest_start", "date")
+_MONTH_OR_DAY = re.compile(r"(?P<year>[0-9]{4})[-./](?P<month>[0-9]{1,2})(?:[-./](?P<day>[0-9]{1,2}))?")
+_MAX_TIMESTAMP_S = 1e11  # in the year 5138; a larger timestamp counts milliseconds, as pandas writes them
+_RANK_BYTES = 16
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +48,8 @@ class Selection:
     def reads_all(self) -> bool:
         """Whether this selection probably needs every record of a set to be read, as a shuffle or a date range does."""
         has_dates = self.since is not None or self.until is not None
-        return self.shuffle is not None or has_dates or (self.limit is None and self.needed is None)
+        can_stop_early = self.limit is not None or self.needed is not None
+        return self.shuffle is not None or has_dates or not can_stop_early
 
     @classmethod
     def of(cls, limit: int | None, since: str | None, until: str | None, shuffle: int | None) -> Selection:
@@ -60,11 +64,15 @@ ALL = Selection()
 
 def _days(option: str, typed: str) -> tuple[date, date]:
     """The first and the last day of ``2025-01`` or ``2025-01-31``."""
-    if found := re.fullmatch(r"([0-9]{4})[-./]([0-9]{1,2})(?:[-./]([0-9]{1,2}))?", typed.strip()):
-        year, month = int(found[1]), int(found[2])
-        with suppress(ValueError):
-            first, last = (1, calendar.monthrange(year, month)[1]) if found[3] is None else (int(found[3]),) * 2
-            return date(year, month, first), date(year, month, last)
+    if found := _MONTH_OR_DAY.fullmatch(typed.strip()):
+        year = int(found["year"])
+        month = int(found["month"])
+        with suppress(ValueError):  # there is no such month or day
+            if found["day"] is not None:
+                day = date(year, month, int(found["day"]))
+                return day, day
+            _, days_in_month = calendar.monthrange(year, month)
+            return date(year, month, 1), date(year, month, days_in_month)
     raise ProblemFileError(f"{option} {quote(typed)} is no date; write a day such as 2025-01-31, or a month: 2025-01")
 
 
@@ -72,30 +80,41 @@ class Selector:
     """Applies a selection to records as they are read, without knowing how many will follow."""
 
     def __init__(self, selection: Selection, source: Source) -> None:
-        self._selection, self._source = selection, source
+        self._selection = selection
+        self._source = source
         self._best: list[int] = []  # a heap of the lowest ranks so far, negated
         self._dates: set[date] = set()
 
     def admits(self, position: int, record: Record | None) -> bool:
         """Whether the record is among the chosen ones so far. With a shuffle, later ones may displace it."""
-        since, until, limit = self._selection.since, self._selection.until, self._selection.limit
-        if since is not None or until is not None:
-            self._dates.add(day := self._date(record))
-            if not (since or date.min) <= day <= (until or date.max):
-                return False
+        if not self._is_within_dates(record):
+            return False
+        limit = self._selection.limit
         if limit is None:
             return True
         key = -self._rank(position)
         if len(self._best) < limit:
             heapq.heappush(self._best, key)
             return True
-        return heapq.heappushpop(self._best, key) != key
+        displaced = heapq.heappushpop(self._best, key)
+        return displaced != key
+
+    def _is_within_dates(self, record: Record | None) -> bool:
+        since = self._selection.since
+        until = self._selection.until
+        if since is None and until is None:
+            return True
+        day = self._date(record)
+        self._dates.add(day)  # for the message if no record is chosen
+        return (since or date.min) <= day <= (until or date.max)
 
     def is_complete(self, found: Set[str]) -> bool:
         """Whether no further record is wanted, given the ids that were `found` so far."""
+        if self._selection.shuffle is not None:
+            return False  # any later record may have a lower rank
         needed = self._selection.needed
-        has_all = len(self._best) == self._selection.limit or (needed is not None and found >= needed)
-        return has_all and self._selection.shuffle is None
+        has_needed = needed is not None and found >= needed
+        return has_needed or len(self._best) == self._selection.limit
 
     def ordered(self, admitted: Iterable[int]) -> list[int]:
         """The positions of the finally chosen records, in the order in which they are used.
@@ -105,7 +124,8 @@ class Selector:
         """
         chosen = sorted(admitted, key=self._rank)[: self._selection.limit]
         if not chosen:
-            first, last = min(self._dates), max(self._dates)
+            first = min(self._dates)
+            last = max(self._dates)
             raise self._source.bad(f"no problem is of these dates; they go from {first} to {last}")
         return chosen
 
@@ -113,7 +133,8 @@ class Selector:
         seed = self._selection.shuffle
         if seed is None:
             return position
-        return int.from_bytes(hashlib.sha256(f"{seed}\0{position}".encode()).digest()[:16])
+        digest = hashlib.sha256(f"{seed}\0{position}".encode()).digest()
+        return int.from_bytes(digest[:_RANK_BYTES])
 
     def _date(self, record: Record | None) -> date:
         data = {} if record is None else record.data
@@ -122,8 +143,10 @@ class Selector:
             raise self._source.bad(f"no {DATE_KEYS[0]!r}, which --since and --until choose by; leave them out", record)
         value = data[key]
         try:
-            if isinstance(value, int | float):  # seconds since 1970, or the milliseconds that pandas writes
-                return datetime.fromtimestamp(value / 1000 if value > 1e11 else value, UTC).date()
-            return date.fromisoformat(str(value).strip()[:10])
+            if isinstance(value, int | float):
+                seconds = value / 1000 if value > _MAX_TIMESTAMP_S else value
+                return datetime.fromtimestamp(seconds, UTC).date()
+            without_time = str(value).strip()[: len("2025-01-31")]
+            return date.fromisoformat(without_time)
         except (ValueError, OverflowError, OSError):
             raise self._source.bad(f"{key!r} is no date: {quote(str(value))}; write it as 2025-01-31", record) from None

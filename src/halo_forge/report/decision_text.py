@@ -26,11 +26,14 @@ def headline(decision: Decision) -> str:
     """One sentence with the decision's conclusion, the difference and its interval."""
     last = decision.looks[-1]
     measure = decision.comparison.measure()
-    return f"{_claim(decision)}: {format_points(last.difference)} pts at {measure}, {_interval(last)}."
+    difference = format_points(last.difference)
+    return f"{_claim(decision)}: {difference} pts at {measure}, {_interval(last)}."
 
 
 def _claim(decision: Decision) -> str:
-    candidate, baseline, question = decision.candidate.name, decision.baseline.name, decision.question
+    candidate = decision.candidate.name
+    baseline = decision.baseline.name
+    question = decision.question
     if question.rule is not None:
         claim, opposite = claims(question.rule, baseline)
         if decision.outcome is GateOutcome.UNDECIDED:
@@ -49,20 +52,32 @@ def _interval(evidence: Evidence) -> str:
 
 def _sentences(decision: Decision) -> list[str]:
     """The scores, how many samples the decision needed, and what would settle it if it is not settled."""
-    made, last = decision.looks[-1].look, decision.planned[-1]
-    scores = ", ".join(f"{row.result.name} {format_percent(row.pass_at_k[1])}" for row in decision.comparison.rows)
+    comparison = decision.comparison
+    made = decision.looks[-1].look
+    last = decision.planned[-1]
+    scores = ", ".join(f"{row.result.name} {format_percent(row.pass_at_k[1])}" for row in comparison.rows)
     lines = [
-        f"{decision.comparison.measure()} on {pluralise(made.problems, 'problem')}: {scores}.",
-        f"Stopped at look {len(decision.looks)} of {len(decision.planned)}, after {made.problems * made.samples} of "
-        f"{last.problems * last.samples} samples a model. The intervals of all looks hold together in 95% of runs.",
+        f"{comparison.measure()} on {pluralise(made.problems, 'problem')}: {scores}.",
+        f"Stopped at look {len(decision.looks)} of {len(decision.planned)}, "
+        f"after {made.problems * made.samples} of {last.problems * last.samples} samples a model. "
+        "The intervals of all looks hold together in 95% of runs.",
     ]
-    if decision.outcome is not GateOutcome.UNDECIDED:
-        return lines
-    why = "More samples of these problems would hardly settle it" if made != last else "All samples are used"
+    if decision.outcome is GateOutcome.UNDECIDED:
+        lines.append(_what_would_settle(decision, has_samples_left=made != last))
+    return lines
+
+
+def _what_would_settle(decision: Decision, *, has_samples_left: bool) -> str:
+    why = "More samples of these problems would hardly settle it" if has_samples_left else "All samples are used"
     if decision.more_problems is not None:
-        return [*lines, f"{why}; it needs about {pluralise(rounded_up(decision.more_problems), 'more problem')}."]
+        more = pluralise(rounded_up(decision.more_problems), "more problem")
+        return f"{why}; it needs about {more}."
     advice = "" if decision.question.margin_points else " To show that they are alike, give a margin."
-    return [*lines, f"{why}. It needs more problems, but is too close to say how many.{advice}"]
+    return f"{why}. It needs more problems, but is too close to say how many.{advice}"
+
+
+def _warnings(decision: Decision) -> list[str]:
+    return [*decision.comparison.forced, *decision.comparison.caveats]
 
 
 def _rows(decision: Decision) -> list[tuple[str, ...]]:
@@ -86,23 +101,34 @@ def render(decision: Decision) -> RenderableType:
         column.justify = "right"
     for row in _rows(decision):
         table.add_row(*row)
-    is_loss = decision.finding is Conclusion.WORSE if decision.question.rule is None else not decision.passed
-    colour = "yellow" if decision.outcome is GateOutcome.UNDECIDED else "red" if is_loss else "green"
-    warnings = (warning(line) for line in (*decision.comparison.forced, *decision.comparison.caveats))
-    return Group(Text(headline(decision), f"bold {colour}"), "", table, "", *map(Text, _sentences(decision)), *warnings)
+    title = Text(headline(decision), f"bold {_colour(decision)}")
+    sentences = map(Text, _sentences(decision))
+    warnings = map(warning, _warnings(decision))
+    return Group(title, "", table, "", *sentences, *warnings)
+
+
+def _colour(decision: Decision) -> str:
+    if decision.outcome is GateOutcome.UNDECIDED:
+        return "yellow"
+    if decision.question.rule is not None:
+        return "green" if decision.passed else "red"
+    return "red" if decision.finding is Conclusion.WORSE else "green"
 
 
 def to_markdown(decision: Decision) -> str:
     """The decision as Markdown, which a notebook shows."""
-    table = "\n".join(f"| {' | '.join(row)} |" for row in (_COLUMNS, ["---:"] * len(_COLUMNS), *_rows(decision)))
-    below = (*_sentences(decision), *decision.comparison.forced, *decision.comparison.caveats)
-    return "\n\n".join((f"**{for_markdown(headline(decision))}**", table, *map(for_markdown, below))) + "\n"
+    title = f"**{for_markdown(headline(decision))}**"
+    right_aligned = ["---:"] * len(_COLUMNS)
+    rows = (_COLUMNS, right_aligned, *_rows(decision))
+    table = "\n".join(f"| {' | '.join(row)} |" for row in rows)
+    below = map(for_markdown, (*_sentences(decision), *_warnings(decision)))
+    return "\n\n".join((title, table, *below)) + "\n"
 
 
 def to_json(decision: Decision) -> JSONObject:
     """The comparison's JSON, with the key ``decision``."""
     looks = [
-        asdict(one.look) | {"difference": one.difference, "interval": [one.low, one.high]} for one in decision.looks
+        {**asdict(one.look), "difference": one.difference, "interval": [one.low, one.high]} for one in decision.looks
     ]
     own = {
         "finding": decision.finding,
