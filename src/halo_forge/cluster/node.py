@@ -62,7 +62,7 @@ def installed_version() -> str:
     """halo-forge's version with the digest of its source, because two checkouts may have the same version."""
     digest = hashlib.sha256()
     root = Path(__file__).parent.parent
-    for file in sorted(root.rglob("*.py")):
+    for file in sorted([*root.rglob("*.py"), *root.rglob("*.sh")]):
         digest.update(f"{file.relative_to(root)}\0".encode())
         digest.update(file.read_bytes())
     return f"{__version__} ({digest.hexdigest()[:8]})"
