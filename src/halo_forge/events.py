@@ -81,6 +81,7 @@ class Progress:
         total: samples that the run will have when it is complete.
         generated: ``None`` if this session generates nothing.
         is_busy: whether judging waits for other work on the machine.
+        activities: what is being cloned, built, installed or checked, so that a problem can be judged.
         try_number: the current try. In a later try, all counts cover only the samples that get that try.
         steps: the replies that an agent has got in this session.
     """
@@ -95,6 +96,7 @@ class Progress:
     is_busy: bool
     try_number: int = 1
     steps: int = 0
+    activities: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

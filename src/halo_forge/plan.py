@@ -44,6 +44,7 @@ class RunPlan:
         cost: US dollars for these tokens.
         disk_bytes: roughly the most that the missing samples take on disk.
         max_steps: of an agent's episode.
+        samples_file: where the samples are read from, if no model generates them.
     """
 
     title: str
@@ -62,6 +63,7 @@ class RunPlan:
     max_steps: int | None = None
     downloads: tuple[Download, ...] = ()
     warnings: tuple[str, ...] = ()
+    samples_file: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

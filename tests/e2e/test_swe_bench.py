@@ -134,15 +134,50 @@ def test_an_instance_that_cannot_be_trusted_is_not_judged(halo: CommandLine, mac
     assert (result["pass_rate"], result["unscored"], list(result["by_category"])) == (1, 5, [REPOSITORY])
     assert result["swe_bench"] == {"asked": 7, "resolved": 1, "official_rate": 1 / 7, "official_images": False}
     assert "1 resolved of 7 instances" in answer.out
-    assert "did not run in SWE-bench's official images" in answer.out
+    assert "official images" not in answer.out  # these are the user's own records
     report = halo.json("r.swe-bench/report.json")
     assert (report["total_instances"], report["resolved_ids"]) == (7, ["acme__shapes-1"])
     assert (report["error_instances"], report["incomplete_ids"]) == (5, ["acme__shapes-7"])
-    assert halo.lines("r.swe-bench/predictions.jsonl")[0]["model_patch"] == gold
+    assert halo.lines("r.swe-bench/predictions.jsonl")[0] == prediction(gold)
+
+    plan = json.loads(machine.score(halo, "--dry-run", "--json").out)["runs"][0]
+    assert (plan["problems"], plan["samples"], plan["judged"], plan["downloads"]) == (1, 6, 1, [])
+    assert "are left out: 5 of 6 ('acme__shapes-2': the gold patch fails here" in plan["warnings"][0]
 
     check = halo("data", "check", "set.jsonl", "--limit", "3", "--python", machine.python, env=machine.env)
     assert check.status == 3
     assert (halo.directory / "results/set.keep.txt").read_text().split() == ["acme__shapes-1"]
+
+
+def test_only_instances_with_a_prediction_are_set_up(halo: CommandLine, machine: Machine) -> None:
+    shapes = machine.shapes
+    env = {**machine.env, "XDG_CACHE_HOME": str(halo.directory / "cache")}
+    others = (shapes.record(3, repo="acme/one"), shapes.record(4, repo="acme/two"))
+    halo.write("set.jsonl", shapes.record(1, environment=ENVIRONMENT), shapes.record(2), *others)
+    halo.write("preds.jsonl", prediction("", 1))
+    plan = halo(*SCORE, "--dry-run", env=env)
+    assert (plan.status, plan.err) == (0, "")
+    assert "1 sample to judge" in plan.out
+    assert "1 environment for 1 instance (about 1 min)" in plan.out
+    assert "1 instance to install and check (about 1 min)" in plan.out
+    assert not [*halo.directory.glob("r.*"), *halo.directory.glob("cache/*/swe-bench/*")]
+
+    halo.write("preds.jsonl", *(prediction("", number) for number in (2, 3, 4)))
+    plan = halo(*SCORE, "--dry-run", "--python", machine.python, env=env)
+    assert "HALO_FORGE_REPOS has no clone of acme/one, acme/two" in plan.err
+    prepared = halo("data", "prepare", "set.jsonl", "--limit", "1", "--python", machine.python, env=env)
+    assert (prepared.status, prepared.out) == (0, "acme__shapes-1: ready\n")
+
+
+def test_a_test_that_does_not_exist_is_the_records_fault(halo: CommandLine, machine: Machine) -> None:
+    shapes = machine.shapes
+    misspelt = shapes.record(1, patch=None, FAIL_TO_PASS=["tests/test_shapes.py::test_lnog"])
+    halo.write("set.jsonl", misspelt, shapes.record(2, patch=None))
+    halo.write("preds.jsonl", *(prediction(shapes.patch({SOURCE: FIXED}), number) for number in (1, 2)))
+    assert machine.score(halo).status == 3
+    first, second = verdicts(halo)
+    assert (first["outcome"], second["outcome"]) == ("judge_error", "accepted")
+    assert first["detail"].endswith("which is never run; did you mean 'tests/test_shapes.py::test_long'?")
 
 
 def test_common_mistakes_in_a_script_are_named(halo: CommandLine, machine: Machine) -> None:

@@ -45,7 +45,10 @@ def _is_typed(name: str, options: RunOptions) -> bool:
 
 def score_samples(options: ScoreOptions) -> int:
     """Run `benchmark score`, and return its exit status."""
-    return _execute(RunSpec(**given(options, RunSpec.model_fields)), as_json=options.as_json)
+    spec = RunSpec(**given(options, RunSpec.model_fields))
+    if options.dry_run:
+        return print_plan(partial(dry_run, spec), as_json=options.as_json or spec.output == "-")
+    return _execute(spec, as_json=options.as_json)
 
 
 def merge_results(options: MergeOptions) -> int:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from functools import cache
+
+from rich.text import Text
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands import given
@@ -17,6 +19,8 @@ from halo_forge.errors import Cancelled, JudgeError, ToolchainError, pluralise
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.report.progress import Display
 from halo_forge.runs.dependencies import with_faults
+from halo_forge.runs.fields import Shard
+from halo_forge.runs.inputs import read_ids
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.tasks.base import NeedsSetUp
 from halo_forge.tasks.opening import open_judge
@@ -24,12 +28,23 @@ from halo_forge.tasks.registry import Tasks
 from halo_forge.tasks.swe_bench import cache as instance_cache
 from halo_forge.types import Problem
 
+_REDRAW_S = 0.2
+
 
 def prepare_set(options: PrepareOptions) -> int:
     """Prepare the dependencies of a set, with a line for each. Returns the exit status."""
     problem_set, settings = options.problem_set, JudgingSettings(**given(options, JudgingSettings.model_fields))
     with err().status(f"reading {problem_set}"):
-        loaded = load_problems(problem_set)
+        loaded = load_problems(
+            problem_set,
+            options.limit,
+            since=options.since,
+            until=options.until,
+            shuffle=options.shuffle,
+            only=read_ids(options.only),
+        )
+    if options.shard is not None:
+        loaded = loaded.shard(*Shard.parse(options.shard))
     problems = [problem for problem in loaded.problems if problem.project is not None]
     outcomes: list[bool] = []
     with stoppable() as cancel, open_judge(settings.judge_config(), cancel) as opened:
@@ -74,7 +89,12 @@ def _set_up(loaded: ProblemSet, tasks: Tasks, workers: int) -> list[bool]:
     problems = [problem for problem in marked.problems if isinstance(tasks.of(problem), NeedsSetUp)]
     outcomes = []
     with ThreadPoolExecutor(workers) as threads:
-        for problem, fault in zip(problems, threads.map(fault_of, problems), strict=True):
+        checks = [threads.submit(fault_of, problem) for problem in problems]
+        for problem, check in zip(problems, checks, strict=True):
+            with err().status("") as status:
+                while not wait([check], _REDRAW_S).done:
+                    status.update(Text(", ".join(tasks.activities())))
+            fault = check.result()
             out().print(f"{problem.id}: {'ready' if fault is None else f'failed: {fault}'}", soft_wrap=True)
             outcomes.append(fault is None)
     return outcomes

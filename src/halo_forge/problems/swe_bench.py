@@ -20,7 +20,7 @@ from halo_forge.errors import quote
 from halo_forge.problems.base import Format
 from halo_forge.problems.fields import Characters, Code, Label, StrictRecord, checked
 from halo_forge.project import Instance
-from halo_forge.tasks.swe_bench.recipes import RECORDS_COMMIT, official_clone, read_pins
+from halo_forge.tasks.swe_bench.recipes import RECORDS_COMMIT, VERIFIED, official_clone, read_pins
 from halo_forge.types import Language, Problem, SampleForm
 
 
@@ -32,7 +32,7 @@ class NamedSet(NamedTuple):
 
 
 SETS = {
-    "swe-bench-verified": NamedSet("data/SWE-bench_Verified/test.parquet", 500),
+    "swe-bench-verified": NamedSet(VERIFIED, 500),
     "swe-bench-lite": NamedSet("data/SWE-bench_Lite/test.parquet", 300),
 }
 _IGNORED = frozenset({"created_at", "environment_setup_commit", "hints_text", "image", "image_assets"})

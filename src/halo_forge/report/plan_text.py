@@ -55,9 +55,13 @@ def _run_rows(run: RunPlan) -> Iterator[_Row]:
     limits = [f"up to {run.tries} tries each"] if run.tries > 1 else []
     limits += [f"up to {pluralise(run.max_steps, 'step')} each"] if run.max_steps is not None else []
     yield "problems", f"{run.problems:,}"
-    yield "work", ", ".join([_samples(alone), *limits])
-    yield from _token_rows(alone)
-    yield "engine", _engine(run.engine)
+    if run.samples_file is None:
+        yield "work", ", ".join([_samples(alone), *limits])
+        yield from _token_rows(alone)
+        yield "engine", _engine(run.engine)
+    else:
+        done = f" ({run.judged:,} done)" if run.judged else ""
+        yield "work", f"{pluralise(run.samples, 'sample')} to judge{done}"
     yield "result", run.output
     yield from (("WARNING", warning) for warning in run.warnings)
 

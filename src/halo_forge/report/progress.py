@@ -25,6 +25,7 @@ _LINE_EVERY_S = 10.0
 _LABEL_WIDTH, _GAP, _BAR = 10, 1, 30  # characters
 _SEPARATOR = " · "
 _LONGEST_NAME = 30
+_MAX_ACTIVITIES = 3
 
 
 class Display:
@@ -151,6 +152,8 @@ def _bar(number: int, total: int, room: int) -> RenderableType:
 def _facts(progress: Progress) -> Iterator[tuple[str, list[Text]]]:
     """The lines below the progress bars, each as a label and the parts of its text."""
     standing = progress.standing
+    if progress.activities:
+        yield "set-up", list(map(Text, _activities(progress)))
     if progress.unscored:
         yield "NOT JUDGED", [Text(f"{pluralise(progress.unscored, 'sample')}, in no rate", "bold red")]
     if standing.pass_at_1.value is not None:
@@ -189,6 +192,12 @@ def _pace(progress: Progress) -> list[str]:
     return parts
 
 
+def _activities(progress: Progress) -> list[str]:
+    shown = list(progress.activities[:_MAX_ACTIVITIES])
+    more = len(progress.activities) - len(shown)
+    return [*shown, f"{more} more"] if more else shown
+
+
 def _rate_name(progress: Progress) -> str:
     return "pass@1" if progress.try_number == 1 else "repaired"
 
@@ -209,7 +218,7 @@ def line_of(progress: Progress) -> str:
         parts.append(f"{_rate_name(progress)} {_rate(estimate)}")
     if progress.unscored:
         parts.append(f"{progress.unscored} NOT JUDGED")
-    return _SEPARATOR.join(parts + _pace(progress))
+    return _SEPARATOR.join(parts + _pace(progress) + _activities(progress))
 
 
 def _shortened(name: str) -> str:

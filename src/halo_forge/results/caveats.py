@@ -16,6 +16,7 @@ from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems.base import ProblemSet
 from halo_forge.result import Result
 from halo_forge.results.idle_tests import has_idle_test
+from halo_forge.results.swe_bench import has_official_image
 from halo_forge.results.symptoms import Affected, Symptoms, most_first
 from halo_forge.types import Anomaly, Caveat, Feedback, Problem, TestStyle
 
@@ -188,7 +189,8 @@ def _idle_tests(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _not_official_images(run: _JudgedRun) -> Iterator[Caveat]:
-    if (official := run.result.swe_bench) is not None:
+    official = run.result.swe_bench
+    if official is not None and any(map(has_official_image, run.problems)):
         what = (
             "the tests did not run in SWE-bench's official images; its official rate, which counts every instance "
             f"without a verdict as a failure, is {official.resolved} of {official.asked}"

@@ -16,6 +16,14 @@ from halo_forge.store import JudgedSample
 from halo_forge.types import JSONObject, Outcome, Problem
 
 PREDICTIONS, REPORT = "predictions.jsonl", "report.json"
+MODEL_KEY = "model_name_or_path"
+# The repositories of SWE-bench's test and development sets. Only their instances have official images.
+_REPOSITORIES = frozenset({
+    "astropy/astropy", "django/django", "marshmallow-code/marshmallow", "matplotlib/matplotlib", "mwaskom/seaborn",
+    "pallets/flask", "psf/requests", "pvlib/pvlib-python", "pydata/xarray", "pydicom/pydicom", "pylint-dev/astroid",
+    "pylint-dev/pylint", "pytest-dev/pytest", "pyvista/pyvista", "scikit-learn/scikit-learn", "sphinx-doc/sphinx",
+    "sqlfluff/sqlfluff", "sympy/sympy",
+})  # fmt: skip
 _FOLDER_SUFFIX = ".swe-bench"
 _KIND = "official_report"  # the key of `Result.run` that marks a result as a published report
 _LISTS_ALL, _LISTS_RESOLVED = "all instances", "resolved instances"
@@ -27,6 +35,12 @@ _GENERIC_NAMES = ("logs", "report", "results")  # a published run is named after
 def instance_ids(problems: Iterable[Problem]) -> list[str]:
     """The ids of the problems that an official report covers."""
     return [problem.id for problem in problems if problem.instance is not None]
+
+
+def has_official_image(problem: Problem) -> bool:
+    """Whether a problem is one of SWE-bench's own instances, and not a record of the user's in that format."""
+    instance = problem.instance
+    return instance is not None and instance.repository in _REPOSITORIES and instance.environment is None
 
 
 def official_folder(result: Path) -> Path:
@@ -74,7 +88,7 @@ def official_files(asked: Sequence[str], judged: Iterable[JudgedSample], model: 
         "schema_version": 2,
     }
     lines = (
-        json.dumps({"instance_id": name, "model_name_or_path": model, "model_patch": one.sample.text}) + "\n"
+        json.dumps({"instance_id": name, MODEL_KEY: model, "model_patch": one.sample.text}) + "\n"
         for name, one in answered.items()
     )
     return {PREDICTIONS: "".join(lines).encode(), REPORT: (json.dumps(report, indent=4) + "\n").encode()}

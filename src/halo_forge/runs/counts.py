@@ -44,6 +44,7 @@ class Counts:
         tokens: tokens that this session generated.
         steps: replies that an agent got in this session.
         is_busy: whether judging waits for other work on the machine.
+        activities: what is being set up for judging now, in words.
         try_number: the try that is being counted, from 1.
     """
 
@@ -59,6 +60,7 @@ class Counts:
     steps: int = 0
     last_sample_at: float | None = None
     is_busy: Callable[[], bool] = lambda: False
+    activities: Callable[[], tuple[str, ...]] = tuple
     judged_at_last_sample: int = 0  # `judged_now` when the last sample was generated
     started: float = field(default_factory=time.monotonic)
     _outcomes: dict[Outcome, int] = field(default_factory=lambda: dict.fromkeys(Outcome, 0))
@@ -156,6 +158,7 @@ class Counts:
             tokens_per_second=self.tokens_per_second,
             seconds_left=self.seconds_left,
             is_busy=self.is_busy(),
+            activities=self.activities(),
             try_number=self.try_number,
             steps=self.steps,
         )

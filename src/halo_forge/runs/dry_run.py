@@ -6,14 +6,15 @@ It generates nothing, writes no run, builds no environment and downloads no mode
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from halo_forge._util.cache import free_bytes
 from halo_forge.events import Listener, ignore
 from halo_forge.plan import Download, DryRun, RunPlan
-from halo_forge.problems import ProblemSet
+from halo_forge.problems.samples import count_samples
+from halo_forge.runs.from_file import FromFile
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import ChosenProblems, choose_problems
 from halo_forge.runs.judging import Judging, open_judging
@@ -21,6 +22,7 @@ from halo_forge.runs.outputs import Outputs, check_writable, refuse_inputs
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
+from halo_forge.types import Problem
 
 
 def dry_run(spec: RunSpec, listener: Listener, cancel: threading.Event) -> DryRun:
@@ -31,6 +33,8 @@ def dry_run(spec: RunSpec, listener: Listener, cancel: threading.Event) -> DryRu
     """
     refuse_inputs(spec.output, spec.inputs)
     chosen = choose_problems(spec)
+    if spec.samples_file is not None:
+        return DryRun((_scoring_plan(spec, chosen, listener, cancel),), ())
     source = FromModel(spec, chosen, listener, cancel)
     with open_judging(chosen.problems, spec, listener, cancel, spec.harness, dry_run=True) as judging:
         run = checked_plan(source, spec, chosen, judging)
@@ -41,22 +45,40 @@ def checked_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judgi
     """Check a run's model, its files and its stored samples, and return its plan."""
     model = source.missing_download()
     with source.preview(can_open=model is None):
-        output = source.output
-        check_writable(output.parent, str(output))
-        with store_errors(output):
-            RunFiles.of(output).refuse_other_kinds()
-        Outputs.checked(spec, output)
+        _check_outputs(spec, source.output)
         source.check_without_generating({**judging.identity(), **chosen.shard_settings}, judging)
         run = source.plan(judging.problems)
-    downloads = [] if model is None else [model]
-    if spec.cluster is None:
-        downloads += judging.tasks.downloads(judging.problems.problems, judging.workers)
-    return with_downloads(replace(run, warnings=(*_left_out(judging.problems), *run.warnings)), downloads)
+    return _with_set_up(with_downloads(run, [] if model is None else [model]), judging.problems.problems, spec, judging)
 
 
-def _left_out(problems: ProblemSet) -> Iterator[str]:
-    if faulty := [problem for problem in problems.problems if problem.fault is not None]:
-        count, first = f"{len(faulty)} of {len(problems.problems)}", faulty[0]
+def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> RunPlan:
+    source = FromFile(spec, chosen, listener, cancel)
+    answered = set(count_samples(str(spec.samples_file), chosen.problems))
+    opening = open_judging(chosen.problems, spec, listener, cancel, spec.harness, dry_run=True, answered=answered)
+    with opening as judging:
+        _check_outputs(spec, source.output)
+        source.check_without_judging({**judging.identity(), **chosen.shard_settings}, judging)
+        asked = [problem for problem in judging.problems.problems if problem.id in answered]
+        run = source.plan(sum(problem.fault is None for problem in asked))
+        return _with_set_up(run, asked, spec, judging)
+
+
+def _check_outputs(spec: RunSpec, output: Path) -> None:
+    check_writable(output.parent, str(output))
+    with store_errors(output):
+        RunFiles.of(output).refuse_other_kinds()
+    Outputs.checked(spec, output)
+
+
+def _with_set_up(run: RunPlan, problems: Sequence[Problem], spec: RunSpec, judging: Judging) -> RunPlan:
+    """`run` with what has to be downloaded and built to judge its `problems`, and with those that are left out."""
+    downloads = [] if spec.cluster is not None else judging.tasks.downloads(problems, judging.workers)
+    return with_downloads(replace(run, warnings=(*_left_out(problems), *run.warnings)), downloads)
+
+
+def _left_out(problems: Sequence[Problem]) -> Iterator[str]:
+    if faulty := [problem for problem in problems if problem.fault is not None]:
+        count, first = f"{len(faulty)} of {len(problems)}", faulty[0]
         yield f"problems that cannot be judged, and are left out: {count} ('{first.id}': {first.fault})"
 
 

@@ -40,7 +40,11 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
     refuse_inputs(spec.output, spec.inputs)
     chosen = choose_problems(spec)
     source = (FromModel if spec.samples_file is None else FromFile)(spec, chosen, listener, cancel)
-    with open_judging(chosen.problems, spec, listener, cancel, spec.harness) as judging, source.open():
+    answered = source.answered() if isinstance(source, FromFile) else None
+    with (
+        open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered) as judging,
+        source.open(),
+    ):
         outputs = Outputs.checked(spec, source.output)
         settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
         counts = Counts(total=source.total, to_generate=0, scope=source.scope)

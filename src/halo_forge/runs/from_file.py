@@ -11,18 +11,21 @@ from pathlib import Path
 from halo_forge._util.files import stem
 from halo_forge.errors import SampleFileError, UserError
 from halo_forge.events import Listener, Note
-from halo_forge.problems.samples import raw_samples, read_samples
+from halo_forge.plan import EnginePlan, RunPlan
+from halo_forge.problems.samples import count_samples, raw_samples, read_samples
+from halo_forge.results.swe_bench import MODEL_KEY
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.identity import predates_format_3, stored_settings
 from halo_forge.runs.inputs import ChosenProblems
 from halo_forge.runs.judging import Judging, Work
 from halo_forge.runs.outputs import result_file, to_human_eval
-from halo_forge.runs.resume import open_run
+from halo_forge.runs.resume import check_resumable, open_run
 from halo_forge.runs.sample_file import CountedSamples, changed_sample
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import GeneratedSample, JudgedSample, RunFiles, RunStore, Scope, Times
+from halo_forge.store.files import store_errors
 from halo_forge.store.identity import read_identity
-from halo_forge.store.resume import OnVerdict
+from halo_forge.store.resume import OnVerdict, peek
 from halo_forge.types import JSONObject
 
 
@@ -52,6 +55,12 @@ class FromFile:
                     return CountedSamples.counted_before(self._path, sha256, total)
         return None
 
+    def answered(self) -> set[str] | None:
+        """The ids of the problems that have a sample; ``None`` for ordinary problems, whose files may be huge."""
+        if all(problem.work is None for problem in self._problems.problems):
+            return None
+        return set(count_samples(self._path, self._problems))
+
     def open(self) -> contextlib.AbstractContextManager[None]:
         """Return a context manager that does nothing: samples from a file need no model to be loaded."""
         return contextlib.nullcontext()
@@ -63,6 +72,35 @@ class FromFile:
 
     def open_store(self, settings: JSONObject, judging: Judging, on_verdict: OnVerdict) -> RunStore:
         """Create the stored run, or resume it. Samples may have been added to the file since, but not changed."""
+        wanted, spec, others = self._request(settings, judging)
+        return open_run(self.output, wanted, spec, judging.problems, on_verdict, self._listener, others)
+
+    def check_without_judging(self, judging_settings: JSONObject, judging: Judging) -> None:
+        """Raise the error that `open_store` would raise. Nothing is written."""
+        wanted, spec, others = self._request({**self.settings(), **judging_settings}, judging)
+        check_resumable(self.output, wanted, spec, judging.problems, others)
+
+    def plan(self, problems: int) -> RunPlan:
+        """The plan of judging the samples, which answer this many `problems` that can be judged."""
+        with store_errors(self.output):
+            judged = 0 if self._spec.fresh else self.scope.count(peek(self._files).judged)
+        return RunPlan(
+            title=f"{Path(self._path).name} on {self._problems.name}",
+            output=str(self.output),
+            engine=EnginePlan("none"),
+            problems=problems,
+            samples=self.total,
+            generated=self.total,
+            judged=judged,
+            prompt_tokens=0,
+            completion_tokens=0,
+            cost=None,
+            disk_bytes=None,
+            samples_file=self._path,
+        )
+
+    def _request(self, settings: JSONObject, judging: Judging) -> tuple[JSONObject, RunSpec, tuple[str, ...]]:
+        """The identity and the spec with which the run is opened, and how the file differs from the stored run's."""
         wanted = stored_settings(settings, judging.problems)
         # The problems decide the count.
         wanted["samples_file"] = {**settings["samples_file"], "problems": self._problems.hash}
@@ -75,7 +113,7 @@ class FromFile:
             case {"samples_file": _} if self._is_earlier:
                 if changed_sample(self._path, self._problems, self._files.samples):  # its lines were read differently
                     spec = spec.model_copy(update={"fresh": True})
-        return open_run(self.output, wanted, spec, judging.problems, on_verdict, self._listener, others)
+        return wanted, spec, others
 
     @contextlib.contextmanager
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[Work]:
@@ -98,8 +136,13 @@ class FromFile:
         return judged
 
     def description(self, store: RunStore) -> JSONObject:
-        """The model's description for the result. Only the name of the samples file is known."""
-        return {"name": Path(self._path).name}
+        """The model's description for the result. That is the file's name, and the name that predictions give."""
+        described = {"name": Path(self._path).name}
+        if any(problem.work is not None for problem in self._problems.problems):
+            given = next(raw_samples(self._path, self._problems)).record.get(MODEL_KEY)
+            if isinstance(given, str) and given:
+                described[MODEL_KEY] = given
+        return described
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
         """The lines of ``--results-jsonl``: the samples in the order of their file, each with its outcome."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import platform
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import asdict, dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
@@ -114,10 +114,14 @@ def open_judging(
     protocol: HarnessProtocol | None = None,
     *,
     dry_run: bool = False,
+    answered: Container[str] | None = None,
 ) -> Iterator[Judging]:
     """Open a sandbox and a verifier, and check that both work on this machine.
 
     A dry run builds no environment and connects to no cluster, so it cannot judge.
+
+    Args:
+        answered: the ids of the problems that have a sample, if not all do. Only their tasks are set up.
     """
     config = settings.judge_config(problems.limits if protocol is None else protocol.limits)
     if config.python is None and (environment := environment_of(problems.problems)) is not None:
@@ -146,7 +150,8 @@ def open_judging(
         special_judge.prepare(problems.problems)
         workers = settings.worker_count
         builds = settings.cluster is None
-        set_up = opened.tasks.set_up(problems.problems, listener, workers=workers, builds=builds, dry_run=dry_run)
+        asked = [problem for problem in problems.problems if answered is None or problem.id in answered]
+        set_up = opened.tasks.set_up(asked, listener, workers=workers, builds=builds, dry_run=dry_run)
         problems = with_faults(problems, set_up.faults)
         versions = {**tools, **set_up.versions}
         judging = Judging(problems, verifier, context, sandbox, versions, workers, opened.tasks, protocol=protocol)
@@ -222,6 +227,7 @@ def judge_all(
     verifier = judging.of_answers
     digest = verifier.digest if isinstance(verifier, ProtocolVerifier) else program_digest
     counts.is_busy = lambda: judging.sandbox.is_busy
+    counts.activities = judging.tasks.activities
     by_program = digest if judges_by_program(judging.verifier) else None
     pipeline = Pipeline(verifier, by_id, store, counts, judging.workers, cancel, by_program, work.history)
     try:

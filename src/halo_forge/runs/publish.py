@@ -18,7 +18,7 @@ from halo_forge.events import Finished, Listener, Note, waiting
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.result import Result
-from halo_forge.results.swe_bench import instance_ids, official_files, official_folder
+from halo_forge.results.swe_bench import MODEL_KEY, instance_ids, official_files, official_folder
 from halo_forge.runs.outputs import Outputs, write_file
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import atomic_write
@@ -78,7 +78,8 @@ def deliver(
 def _write_official_files(result: Result, problems: ProblemSet, store: RunStore) -> None:
     folder = official_folder(store.files.result)
     asked = instance_ids(problems.problems)
-    for name, content in official_files(asked, store.read_judged(), result.model or "unknown").items():
+    model = result.setting("model", MODEL_KEY) or result.model or "unknown"
+    for name, content in official_files(asked, store.read_judged(), model).items():
         write_file(folder / name, content)
 
 

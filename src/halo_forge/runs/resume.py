@@ -60,7 +60,9 @@ def open_run(
     return store
 
 
-def check_resumable(output: Path, identity: JSONObject, spec: RunSpec, problems: ProblemSet) -> None:
+def check_resumable(
+    output: Path, identity: JSONObject, spec: RunSpec, problems: ProblemSet, others: tuple[str, ...] = ()
+) -> None:
     """Raise the error that `open_run` would raise for a stored run with other settings. Nothing is written."""
     if spec.fresh:
         return
@@ -68,7 +70,7 @@ def check_resumable(output: Path, identity: JSONObject, spec: RunSpec, problems:
     with store_errors(output):
         earlier = earlier_problems(files, read_identity(files), problems, spec)
         rejudge = spec.rejudge or (earlier is not None and earlier.are_corrected)
-        resumed_identity(files, json.loads(encode_document(identity)), _Reconcile(earlier, rejudge, ()))
+        resumed_identity(files, json.loads(encode_document(identity)), _Reconcile(earlier, rejudge, others))
 
 
 @dataclass(frozen=True, slots=True)

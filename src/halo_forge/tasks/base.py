@@ -89,7 +89,10 @@ class NeedsSetUp(Protocol):
         """
 
     def downloads(self, problems: Sequence[Problem], workers: int) -> list[Download]:
-        """What `set_up` would download and build."""
+        """What has to be downloaded and built for these problems, by `set_up` or at their first use."""
+
+    def activities(self) -> list[str]:
+        """What is being downloaded, built or checked now, in words for the progress display."""
 
     def ignore_stored_checks(self) -> None:
         """From now on, repeat `Task.check` at each problem's first use, whatever the cache says."""

@@ -13,7 +13,7 @@ attributes='* -ident -filter -working-tree-encoding !diff'
 if [ -d .git ]; then
     mkdir -p .git/info && echo "$attributes" >.git/info/attributes && git read-tree HEAD || exit
 else
-    git init --quiet --template= && git config core.protectNTFS false || exit
+    GIT_DEFAULT_HASH=sha1 git init --quiet --template= && git config core.protectNTFS false || exit
     mkdir .git/info && echo "$attributes -text" >.git/info/attributes && git add --all --force || exit
 fi
 git config core.protectNTFS false || exit

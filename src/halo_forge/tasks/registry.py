@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
 
 from halo_forge.events import Listener
 from halo_forge.plan import Download
@@ -84,11 +85,18 @@ class Tasks:
         """See `NeedsSetUp.downloads`."""
         return [one for task, own in self._needing_set_up(problems) for one in task.downloads(own, workers)]
 
+    def activities(self) -> tuple[str, ...]:
+        """See `NeedsSetUp.activities`."""
+        return tuple(one for task in self._with_set_up for one in task.activities())
+
     def ignore_stored_checks(self) -> None:
         """See `NeedsSetUp.ignore_stored_checks`."""
-        for task in self._tasks.values():
-            if isinstance(task, NeedsSetUp):
-                task.ignore_stored_checks()
+        for task in self._with_set_up:
+            task.ignore_stored_checks()
+
+    @cached_property
+    def _with_set_up(self) -> list[NeedsSetUp]:
+        return [task for task in self._tasks.values() if isinstance(task, NeedsSetUp)]
 
     def _needing_set_up(self, problems: Sequence[Problem]) -> Iterator[tuple[NeedsSetUp, list[Problem]]]:
         """Each task that needs a set-up, with those of its problems that can be judged, if there are any."""

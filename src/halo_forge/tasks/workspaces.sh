@@ -2,7 +2,7 @@
 
 # With fixed dates, the commit has the same hash in every episode.
 export GIT_AUTHOR_DATE='2020-01-01T00:00:00Z' GIT_COMMITTER_DATE='2020-01-01T00:00:00Z'
-git init -q --template= &&
+GIT_DEFAULT_HASH=sha1 git init -q --template= &&
     git config user.name agent &&
     git config user.email agent@localhost &&
     git config gc.auto 0 &&

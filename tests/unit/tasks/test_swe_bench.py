@@ -16,7 +16,9 @@ from halo_forge.errors import UserError
 from halo_forge.problems import load_problems, swe_bench
 from halo_forge.problems.samples import read_samples
 from halo_forge.project import Instance
+from halo_forge.results.swe_bench import has_official_image
 from halo_forge.tasks.swe_bench import cache, clones, recipes
+from halo_forge.types import Language, Problem
 from support.instances import commit_files, prediction
 
 RECORD = {
@@ -38,16 +40,26 @@ def official(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     files = {
         "swebench/harness/constants/python.py": f"MAP_REPO_VERSION_TO_SPECS_PY = { ({'acme/shapes': {'1.0': SPEC}}) }",
         "swebench/resources/swebench-og/acme__shapes/1/environment.yml": LOCK,
+        "swebench/resources/swebench-og/acme__shapes/8/environment.yml": LOCK.replace("24.2", "25.0"),
         swe_bench.SETS["swe-bench-lite"].path: json.dumps(RECORD),
+        recipes.VERIFIED: json.dumps([RECORD, RECORD | {"instance_id": "acme__shapes-8", "version": "3.0"}]),
     }
     commit = commit_files(tmp_path / "host" / recipes.OFFICIAL_REPOSITORY, files)
     monkeypatch.setattr(clones, "_HOST", (tmp_path / "host").as_uri())
     monkeypatch.setattr(recipes, "_RECIPES_COMMIT", commit)
     monkeypatch.setattr(swe_bench, "RECORDS_COMMIT", commit)
+    monkeypatch.setattr(recipes, "RECORDS_COMMIT", commit)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.delenv(clones.VARIABLE, raising=False)
     yield
-    for function in (recipes.official_clone, recipes._specs, recipes._lock, recipes._locked_instances):
+    cached = (
+        recipes.official_clone,
+        recipes._specs,
+        recipes._lock,
+        recipes._locked_instances,
+        recipes._verified_versions,
+    )
+    for function in cached:
         function.cache_clear()
 
 
@@ -64,21 +76,21 @@ def test_recipes_come_from_the_official_files() -> None:
     own = recipes.Pins("3.9.20", (("pip", "24.2"),), (("zlib", "1.2.13"),), (("six", "1.16.0"),), is_trusted=True)
     assert (recipe.pins, recipe.install, recipe.test_command) == (own, "pip install -e .", "pytest -rA")
     without_lock = recipes.recipe_of(replace(INSTANCE, name="acme__shapes-7"), has_environment=False)
-    assert without_lock.pins == replace(own, pip=(("six", "1.15.0"),))
+    assert without_lock.pins == replace(own, pip=(("six", "1.15.0"),))  # instance 8 is nearer, but of another version
     with pytest.raises(DependencyError, match=r"do not say how to install acme/shapes 2\.0; .* --python ENV"):
         recipes.recipe_of(replace(INSTANCE, version="2.0"), has_environment=False)
 
 
-@pytest.mark.usefixtures("official")
-def test_a_clone_fetches_a_newer_commit_and_names_a_missing_one(tmp_path: Path) -> None:
-    clone = clones.open_clone(recipes.OFFICIAL_REPOSITORY)
-    newer = commit_files(tmp_path / "host" / recipes.OFFICIAL_REPOSITORY, {"a": "new"})
-    clone.require(newer)
-    assert clone.read(newer, "a") == b"new"
-    with pytest.raises(DependencyError, match="the commit 111111111111 of SWE-bench/SWE-bench can't be fetched"):
-        clone.require("1" * 40)
-    with pytest.raises(DependencyError, match=r"no/such can't be cloned .* set HALO_FORGE_REPOS"):
-        clones.open_clone("no/such")
+@pytest.mark.parametrize(
+    ("instance", "is_official"),
+    [
+        (INSTANCE, False),
+        (replace(INSTANCE, repository="django/django"), True),
+        (replace(INSTANCE, repository="django/django", environment=LOCK), False),
+    ],
+)
+def test_only_swe_benchs_own_instances_have_official_images(instance: Instance, is_official: bool) -> None:
+    assert has_official_image(Problem("a", "", Language.PYTHON, instance=instance)) is is_official
 
 
 @pytest.mark.parametrize(

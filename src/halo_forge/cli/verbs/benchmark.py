@@ -124,7 +124,7 @@ Exit status: 0 every sample was judged, 2 a mistake in the command or its files,
 class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
     """The options of ``benchmark score``."""
 
-    COMMON = ("prompts", "protocol", "k", "output", "html")
+    COMMON = ("prompts", "protocol", "k", "output", "html", "dry_run")
     LEFT_OUT: ClassVar = {
         "rejudge": "nothing is generated, so --fresh does the same",
         "retry_refused": "no server is asked",
@@ -135,6 +135,10 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
     ]
     prompts: Annotated[str, options.PROMPTS] = field()
     protocol: options.Protocol = None
+    dry_run: Annotated[
+        bool,
+        typer.Option("--dry-run", help="Check the samples and print the plan. Judge nothing."),
+    ] = False
 
 
 MERGE_HELP = """\

@@ -88,11 +88,12 @@ PREPARE_HELP = "Fetch the packages that a set's projects need, and build what th
 
 
 @dataclass(frozen=True, kw_only=True)
-class PrepareOptions(JudgingOptions):
+class PrepareOptions(ProblemOptions, JudgingOptions):
     """The options of ``data prepare``."""
 
-    COMMON = ("fresh",)
+    COMMON = ("limit", "only", "fresh")
     LEFT_OUT: ClassVar = {
+        "prompts": "the set is the command's argument",
         "verifier": "projects bring their own commands",
         "time_limit": "no answer is judged",
         "memory_limit": "no answer is judged",

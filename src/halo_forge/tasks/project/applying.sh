@@ -7,7 +7,7 @@
 result=$1
 shift
 tar -xof - && mkdir -p old || exit
-git init --quiet --bare --template= repository && mkdir repository/info || exit
+GIT_DEFAULT_HASH=sha1 git init --quiet --bare --template= repository && mkdir repository/info || exit
 export GIT_DIR="$PWD/repository" GIT_WORK_TREE=.
 
 # git must not convert any content, whatever the project's .gitattributes say.

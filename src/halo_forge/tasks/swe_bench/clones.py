@@ -5,11 +5,14 @@ A clone never enters the sandbox, because its later commits have the fixes. `Clo
 
 from __future__ import annotations
 
+import logging
 import os
+import re
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Callable, Sequence
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,9 +26,24 @@ VARIABLE = "HALO_FORGE_REPOS"
 _HOST = "https://github.com"
 # Variables that would point git at another repository, as they do inside a git hook.
 _REDIRECTING = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_OBJECT_DIRECTORY", "GIT_COMMON_DIR")
+_NO_NETWORK = {"GIT_ALLOW_PROTOCOL": "none"}  # or a partial clone would download and store each file that it lacks
+_STALL_S = 60  # a download ends if no byte has come for this long
+_PAUSES_S = (2.0, 10.0)  # before the second and the third attempt
+_TICK_S = 0.1
+# What git and curl say about a failure that may not happen again.
+_TEMPORARY = re.compile(
+    rb"(?:error:|HTTP) (?:5\d\d|408|429)\b|too slow|timed out|Connection reset|Empty reply|Recv failure"
+    rb"|RPC failed|early EOF|unexpected disconnect|transfer closed"
+)
+
+_log = logging.getLogger(__name__)
 
 Tick = Callable[[], None]
 """Called again and again during slow work. It raises to cancel the work."""
+
+
+class _TemporaryFailure(DependencyError):
+    """A download failed, and another attempt may succeed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,16 +66,39 @@ class Clone:
         Raises:
             DependencyError: it lacks the commit, and can't fetch it.
         """
+        if self.is_local:
+            self._require_locally(commit)
+        elif not self._has(commit):  # the clone is older than the commit, or the commit is on no branch
+            fetch = ["fetch", "--progress", _address(self.repository), f"{commit}:refs/fetched/{commit}"]
+            try:
+                _download([f"--git-dir={self.git_directory}", *fetch], self.repository, self.tick)
+            except DependencyError as error:
+                what = f"the commit {commit[:12]} of {self.repository}"
+                raise DependencyError(f"{what} can't be fetched: {error}") from None
+
+    def _require_locally(self, commit: str) -> None:
+        where = self.git_directory.parent if self.git_directory.name == ".git" else self.git_directory
+        if not self._has(commit):
+            raise DependencyError(f"the commit {commit[:12]} is not in {where}; fetch it there, or unset {VARIABLE}")
+        if self._is_partial() and b"\n?" in self.git("rev-list", "--objects", "--no-walk", "--missing=print", commit):
+            raise DependencyError(
+                f"{where} is a partial clone that lacks files of the commit {commit[:12]}; "
+                f"clone it without --filter, or unset {VARIABLE}"
+            )
+
+    def _has(self, commit: str) -> bool:
         with suppress(DependencyError):
             self.git("cat-file", "-e", f"{commit}^{{commit}}")
-            return
-        if self.is_local:
-            where = self.git_directory.parent if self.git_directory.name == ".git" else self.git_directory
-            raise DependencyError(f"the commit {commit[:12]} is not in {where}; fetch it there, or unset {VARIABLE}")
-        try:  # the clone is older than the commit, or the commit is on no branch
-            self.git("fetch", "--quiet", "origin", f"{commit}:refs/fetched/{commit}")
-        except DependencyError as error:
-            raise DependencyError(f"the commit {commit[:12]} of {self.repository} can't be fetched: {error}") from None
+            return True
+        return False
+
+    def _is_partial(self) -> bool:
+        return any(self._objects().glob("pack/*.promisor"))
+
+    def _objects(self) -> Path:
+        """The directory of the objects, which a worktree shares with its main repository."""
+        found = self.git("rev-parse", "--path-format=absolute", "--git-path", "objects")
+        return Path(os.fsdecode(found).strip())
 
     def read(self, commit: str, path: str) -> bytes:
         """The content of a file at a commit."""
@@ -74,16 +115,16 @@ class Clone:
         objects = self.git("rev-list", "--objects", "--no-walk", commit)
         with tempfile.TemporaryDirectory(dir=scratch) as directory:
             # git writes a pack beside the repository's own first. So it gets an empty one that borrows the objects.
-            stored = os.fsdecode(self.git("rev-parse", "--path-format=absolute", "--git-path", "objects")).strip()
-            _git(["init", "--quiet", "--bare", "--template=", directory], self.tick)
-            Path(directory, "objects/info/alternates").write_bytes(os.fsencode(stored))
+            _git(["init", "--quiet", "--bare", "--template=", "--object-format=sha1", directory], self.tick)
+            Path(directory, "objects/info/alternates").write_bytes(os.fsencode(self._objects()))
             packing = ["pack-objects", "--quiet", "--window=0", "--compression=1", f"{directory}/pack"]
             _git([f"--git-dir={directory}", *packing], self.tick, objects)
             return {file.name: file.read_bytes() for file in Path(directory).glob("pack-*")}
 
     def git(self, *arguments: str) -> bytes:
-        """Run git in the clone, and return its output."""
-        return _git([f"--git-dir={self.git_directory}", "--no-replace-objects", *arguments], self.tick)
+        """Run git in the clone, without a network, and return its output."""
+        options = [f"--git-dir={self.git_directory}", "--no-replace-objects"]
+        return _git([*options, *arguments], self.tick, env=_NO_NETWORK)
 
 
 def open_clone(repository: str, tick: Tick = lambda: None) -> Clone:
@@ -97,8 +138,9 @@ def open_clone(repository: str, tick: Tick = lambda: None) -> Clone:
     path = _entry(repository)
 
     def fill(directory: Path) -> None:
+        _log.warning("cloning %s, once, into %s", repository, cache.root())
         try:
-            _git(["clone", "--quiet", "--bare", f"{_HOST}/{repository}", str(directory)], tick)
+            _download(["clone", "--progress", "--bare", _address(repository), str(directory)], repository, tick)
         except DependencyError as error:
             advice = f"try again with a network, or set {VARIABLE} to a directory that has {repository}"
             raise DependencyError(f"{repository} can't be cloned ({error}); {advice}") from None
@@ -113,6 +155,21 @@ def needs_cloning(repository: str) -> bool:
     return not os.environ.get(VARIABLE) and not cache.is_complete(_entry(repository))
 
 
+def lacking_locally(repositories: Iterable[str]) -> list[str]:
+    """Those of the repositories that ``HALO_FORGE_REPOS`` has no clone of; none if it is not set."""
+    lacking = []
+    for repository in dict.fromkeys(repositories) if os.environ.get(VARIABLE) else ():
+        try:
+            open_clone(repository)
+        except DependencyError:
+            lacking.append(repository)
+    return lacking
+
+
+def _address(repository: str) -> str:
+    return f"{_HOST}/{repository}"
+
+
 def _entry(repository: str) -> Path:
     return cache.entry(f"clone-{repository.replace('/', '__')}", repository)
 
@@ -124,13 +181,33 @@ def _local_git_directory(parent: Path, repository: str) -> Path:
     raise DependencyError(f"{VARIABLE} has no clone of {repository}; put one at {parent / repository}")
 
 
-def _git(arguments: Sequence[str], tick: Tick, stdin: bytes = b"") -> bytes:
+def _download(arguments: Sequence[str], repository: str, tick: Tick) -> None:
+    """Run a git command that downloads, and repeat it after a temporary failure.
+
+    The command should have ``--progress``. The server then reports while it packs, so that this is no stall.
+    """
+    command = ["-c", "http.lowSpeedLimit=1", "-c", f"http.lowSpeedTime={_STALL_S}", *arguments]
+    for pause_s in _PAUSES_S:
+        try:
+            _git(command, tick)
+            return
+        except _TemporaryFailure as error:
+            _log.warning("downloading %s failed (%s); trying again in %g s", repository, error, pause_s)
+        again_at = time.monotonic() + pause_s
+        while time.monotonic() < again_at:
+            tick()
+            time.sleep(_TICK_S)
+    _git(command, tick)
+
+
+def _git(arguments: Sequence[str], tick: Tick, stdin: bytes = b"", env: Mapping[str, str] | None = None) -> bytes:
     if shutil.which("git") is None:
         raise ToolchainError("SWE-bench's instances need git; install it (apt install git)")
-    env = {name: value for name, value in os.environ.items() if name not in _REDIRECTING}
-    env |= {"GIT_TERMINAL_PROMPT": "0", "LC_ALL": "C"}
-    done: subprocess.CompletedProcess[bytes] = run_child(["git", *arguments], tick, stdin=stdin, env=env)
+    variables = {name: value for name, value in os.environ.items() if name not in _REDIRECTING}
+    variables |= {"GIT_TERMINAL_PROMPT": "0", "LC_ALL": "C", **(env or {})}
+    done: subprocess.CompletedProcess[bytes] = run_child(["git", *arguments], tick, stdin=stdin, env=variables)
     if done.returncode != 0:
         errors = [line for line in done.stderr.splitlines() if line.startswith(b"fatal: ")]
-        raise DependencyError(f"git: {last_line(errors[0] if errors else done.stderr).removeprefix('fatal: ')}")
+        kind = _TemporaryFailure if _TEMPORARY.search(done.stderr) else DependencyError
+        raise kind(f"git: {last_line(errors[0] if errors else done.stderr).removeprefix('fatal: ')}")
     return done.stdout

@@ -9,7 +9,7 @@ python=$6       # the interpreter of a built environment; empty with --python
 minor=$7        # its version, such as 3.9
 
 # Make a repository that has only this commit.
-git init --quiet --template= && git symbolic-ref HEAD refs/heads/main && cp "$TMPDIR"/pack-* .git/objects/pack || exit
+GIT_DEFAULT_HASH=sha1 git init --quiet --template= && git symbolic-ref HEAD refs/heads/main && cp "$TMPDIR"/pack-* .git/objects/pack || exit
 echo "$commit" >.git/shallow && git -c core.logAllRefUpdates=false reset --quiet --hard "$commit" || exit
 [ -z "$tag" ] || git tag "$tag"
 

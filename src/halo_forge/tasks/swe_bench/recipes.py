@@ -6,6 +6,7 @@ That repository is read at fixed commits, whose hashes git checks.
 from __future__ import annotations
 
 import functools
+import io
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -13,6 +14,7 @@ from typing import Any
 
 import yaml
 
+from halo_forge._util.files import Source, read_records
 from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import first_line, quote
 from halo_forge.project import Instance
@@ -20,6 +22,7 @@ from halo_forge.tasks.swe_bench.clones import Clone, open_clone
 
 OFFICIAL_REPOSITORY = "SWE-bench/SWE-bench"
 RECORDS_COMMIT = "52b72b35d5b416fa50afe338ba60d59de07c7879"  # the last correction of the data sets that it has
+VERIFIED = "data/SWE-bench_Verified/test.parquet"  # at that commit
 _RECIPES_COMMIT = "726c5461e2ef52d83cf1ea2107870a8bb3328d57"  # version 4.1.0; version 5 has no install commands
 _SPECS = "swebench/harness/constants/python.py"
 _LOCKS = "swebench/resources/swebench-og"
@@ -135,21 +138,33 @@ def _parsed(pattern: re.Pattern[str], entry: object) -> re.Match[str]:
 def _official_pins(instance: Instance, spec: Mapping[str, Any]) -> Pins:
     """The pins of the instance's official image.
 
-    Only Verified has them. Any other instance takes those of the nearest one with the same Python, and from its own
-    recipe the packages that are pinned there.
+    Only Verified has them. Any other instance takes those of the nearest one with the same Python, of the same version
+    of the project if there is one. From its own recipe it takes the packages that are pinned there.
     """
     folder, numbers = instance.repository.replace("/", "__"), _locked_instances(instance.repository)
     name, _, digits = instance.name.rpartition("-")
     number = int(digits) if digits.isdecimal() else 0
-    for nearest in sorted(numbers, key=lambda other: abs(other - number)):
+    if name == folder and number in numbers:
+        return _lock(instance.repository, number)
+
+    def distance(other: int) -> tuple[bool, int]:
+        return _verified_versions().get(f"{folder}-{other}") != instance.version, abs(other - number)
+
+    for nearest in sorted(numbers, key=distance):
         pins = _lock(instance.repository, nearest)
-        if (name, number) == (folder, nearest):
-            return pins
         if pins.python.startswith(f"{spec['python']}."):
             stated = filter(None, map(_PIP_PIN.fullmatch, spec.get("pip_packages", ())))
             pip = dict(pins.pip) | {package_name(pin["name"]): pin["version"] for pin in stated}
             return replace(pins, pip=tuple(sorted(pip.items())))
     raise DependencyError(f"SWE-bench's files have no pinned packages for {instance.name}; {_OWN_ENVIRONMENT}")
+
+
+@functools.cache
+def _verified_versions() -> dict[str, str]:
+    """The version of the project in each instance of Verified, by the instance's id."""
+    content = official_clone(RECORDS_COMMIT).read(RECORDS_COMMIT, VERIFIED)
+    records = read_records(io.BufferedReader(io.BytesIO(content)), Source(VERIFIED, DependencyError))
+    return {str(record.data["instance_id"]): str(record.data["version"]) for record in records}
 
 
 @functools.cache

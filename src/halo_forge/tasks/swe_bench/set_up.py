@@ -1,29 +1,31 @@
-"""Clones the repositories and builds the environments of a run's SWE-bench instances before the run starts.
+"""Checks a run's SWE-bench instances before it starts, and plans what has to be cloned, built and installed for them.
 
-What fails for some instances becomes their `Problem.fault`, so that no model is asked about them.
+Only the first environment is built here, so that a machine that can build none is refused at once. The others are
+built when an instance first needs them, so the first verdicts do not wait for the last environment. What fails here
+becomes a `Problem.fault`, so that no model is asked about those instances.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor, as_completed
+from collections.abc import Iterator, Sequence
 
 from halo_forge._util.cache import free_bytes
 from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import pluralise
-from halo_forge.events import Counted, Done, Listener, Note, waiting
+from halo_forge.events import Listener, Note, waiting
 from halo_forge.plan import Download
 from halo_forge.project import Instance
 from halo_forge.tasks.base import SetUp
 from halo_forge.tasks.swe_bench import cache
 from halo_forge.tasks.swe_bench.clones import VARIABLE as LOCAL_CLONES
-from halo_forge.tasks.swe_bench.clones import needs_cloning
+from halo_forge.tasks.swe_bench.clones import lacking_locally, needs_cloning
 from halo_forge.tasks.swe_bench.environments import Environment, require_rattler
-from halo_forge.tasks.swe_bench.verifier import InstanceVerifier
+from halo_forge.tasks.swe_bench.verifier import MAX_BUILDS, InstanceVerifier
 
-_INSTANCE_BYTES = 12e6  # the stored archives of an instance, on average over Verified
-_MAX_BUILDS = 4  # at the same time
+# Averages over Verified: an instance's stored archives, and the time to install it and run its tests twice.
+_INSTANCE_BYTES = 12e6
+_INSTANCE_S = 30.0
 
 
 def prepare_instances(
@@ -41,94 +43,91 @@ def prepare_instances(
         UserError: the disk is too small.
     """
     cache.limit_bytes()  # a wrong value is refused before the work
+    if builds and len(lacking := lacking_locally(instance.repository for instance in instances)) > 1:
+        listener(Note(f"note: {LOCAL_CLONES} has no clone of {', '.join(lacking)}"))
+
     faults: dict[str, str] = {}
-    needs: dict[Environment, list[Instance]] = {}
+    environments: dict[Instance, Environment | None] = {}
     for instance in instances:
         try:
-            pins = verifier.recipe(instance).pins
-            if builds and (not dry_run or os.environ.get(LOCAL_CLONES)):
-                _clone(instance, verifier, listener)
+            environment = verifier.environment(instance)
+            if builds and os.environ.get(LOCAL_CLONES):
+                verifier.clone(instance)
+            if builds and dry_run:
+                verifier.refuse_known_fault(instance)
         except DependencyError as error:
             faults[instance.name] = str(error)
-            continue
-        if pins is not None:
-            needs.setdefault(Environment(pins), []).append(instance)
+        else:
+            environments[instance] = environment
+
     if builds and not dry_run:
-        for environment, why in _build(list(needs), len(instances), verifier, listener, workers).items():
-            faults |= {instance.name: why for instance in needs[environment]}
-    return SetUp(faults, {environment.name: environment.version for environment in needs})
+        usable = list(environments)
+        if build := _planned_build(usable, verifier, workers):
+            size = f"about {(build.size_bytes or 0) / 1e9:.1f} GB"
+            listener(Note(f"building {build.what}, once: {size} in {build.directory}"))
+        faults |= _faults_before_the_first_success(usable, verifier, listener)
+    return SetUp(faults, {one.name: one.version for one in environments.values() if one is not None})
 
 
-def _clone(instance: Instance, verifier: InstanceVerifier, listener: Listener) -> None:
-    if needs_cloning(instance.repository) and not verifier.has_failed(instance.repository):
-        with waiting(listener, f"cloning {instance.repository}"):
-            verifier.clone(instance)
-    else:
-        verifier.clone(instance)
+def _faults_before_the_first_success(
+    instances: Sequence[Instance], verifier: InstanceVerifier, listener: Listener
+) -> dict[str, str]:
+    """Clone and build for one instance after another, until that works. Returns why it failed for those before."""
+    faults = {}
+    for instance in instances:
+        try:
+            if not verifier.is_checked(instance):
+                verifier.clone(instance)
+            environment = verifier.environment(instance)
+            if environment is not None and not environment.is_built:
+                with waiting(listener, f"building the environment of {instance.name}"):
+                    verifier.build(environment, instance)
+            break
+        except DependencyError as error:
+            faults[instance.name] = str(error)
+    return faults
 
 
-def estimate(environments: Iterable[Environment]) -> tuple[float, float]:
-    """The bytes and the seconds that building these environments takes, roughly."""
-    estimates = [environment.estimate() for environment in environments]
-    return sum(size for size, _ in estimates), sum(seconds for _, seconds in estimates)
-
-
-def missing_downloads(instances: Sequence[Instance], verifier: InstanceVerifier, workers: int) -> list[Download]:
-    """What `prepare_instances` would clone and build for these instances.
+def missing_downloads(instances: Sequence[Instance], verifier: InstanceVerifier, workers: int) -> Iterator[Download]:
+    """What has to be cloned, built and installed before these instances can be judged.
 
     Raises:
         UserError: the disk is too small, or the package for building is missing.
     """
-    repositories = dict.fromkeys(instance.repository for instance in instances)
-    downloads = [
-        Download(f"a clone of {name}", None, str(cache.root())) for name in repositories if needs_cloning(name)
-    ]
-    pins = dict.fromkeys(verifier.recipe(instance).pins for instance in instances)
-    environments = (Environment(one) for one in pins if one is not None)
-    if missing := [environment for environment in environments if not environment.is_built]:
-        require_rattler()
-        what, size, minutes = _planned_build(missing, len(instances), workers)
-        downloads.append(Download(f"{what}, built in about {minutes} min", round(size), str(cache.root())))
-    return downloads
+    where = str(cache.root())
+    unchecked = [instance for instance in instances if not verifier.is_checked(instance)]
+    for repository in dict.fromkeys(instance.repository for instance in unchecked):
+        if needs_cloning(repository):
+            yield Download(f"a clone of {repository}", None, where)
+    if build := _planned_build(instances, verifier, workers):
+        yield build
+    if unchecked:
+        minutes = _minutes(len(unchecked) * _INSTANCE_S, min(workers, len(unchecked)))
+        what = f"{pluralise(len(unchecked), 'instance')} to install and check (about {minutes} min)"
+        yield Download(what, round(len(unchecked) * _INSTANCE_BYTES), where)
 
 
-def _planned_build(missing: Sequence[Environment], instances: int, workers: int) -> tuple[str, float, int]:
-    """What has to be built, in words, with its bytes and minutes. Raises `CacheError` if the disk is too small."""
-    size, seconds = estimate(missing)
-    size += instances * _INSTANCE_BYTES
-    what = f"{pluralise(len(missing), 'environment')} for {pluralise(instances, 'instance')}"
-    if size > (free := free_bytes(cache.root())):
+def _planned_build(instances: Sequence[Instance], verifier: InstanceVerifier, workers: int) -> Download | None:
+    """The environments that are not built yet, if any. Raises `UserError` if they can't be built here."""
+    needed = [verifier.environment(instance) for instance in instances]
+    missing = [one for one in dict.fromkeys(needed) if one is not None and not one.is_built]
+    if not missing:
+        return None
+    require_rattler()
+    estimates = [environment.estimate() for environment in missing]
+    size = sum(size for size, _ in estimates)
+    waiting_instances = sum(environment in missing for environment in needed)
+    what = f"{pluralise(len(missing), 'environment')} for {pluralise(waiting_instances, 'instance')}"
+
+    total = size + waiting_instances * _INSTANCE_BYTES
+    if total > (free := free_bytes(cache.root())):
         raise cache.CacheError(
-            f"{what} need about {size / 1e9:.1f} GB, and {cache.root()} has room for {free / 1e9:.1f} GB; "
+            f"{what} need about {total / 1e9:.1f} GB, and {cache.root()} has room for {free / 1e9:.1f} GB; "
             "make room (halo-forge cache), set XDG_CACHE_HOME, or choose fewer with --limit"
         )
-    return what, size, max(1, round(seconds / min(workers, _MAX_BUILDS, len(missing)) / 60))
+    minutes = _minutes(sum(seconds for _, seconds in estimates), min(workers, MAX_BUILDS, len(missing)))
+    return Download(f"{what} (about {minutes} min)", round(size), str(cache.root()))
 
 
-def _build(
-    environments: Sequence[Environment], instances: int, verifier: InstanceVerifier, listener: Listener, workers: int
-) -> dict[Environment, str]:
-    """Build the environments that are missing. Returns why some of them failed."""
-    missing = [environment for environment in environments if not environment.is_built]
-    failed: dict[Environment, str] = {}
-    if not missing:
-        return failed
-    at_once = min(workers, _MAX_BUILDS, len(missing))
-    what, size, minutes = _planned_build(missing, instances, workers)
-    listener(Note(f"building {what}, once: about {size / 1e9:.1f} GB and {minutes} min, in {cache.root()}"))
-    try:
-        with ThreadPoolExecutor(at_once) as threads:
-            builds = {threads.submit(verifier.build, environment): environment for environment in missing}
-            listener(Counted("environments", 0, len(missing)))
-            try:
-                for done, build in enumerate(as_completed(builds), 1):
-                    try:
-                        build.result()
-                    except DependencyError as error:
-                        failed[builds[build]] = str(error)
-                    listener(Counted("environments", done, len(missing)))
-            finally:
-                threads.shutdown(wait=False, cancel_futures=True)
-    finally:
-        listener(Done())
-    return failed
+def _minutes(seconds: float, at_once: int) -> int:
+    return max(1, round(seconds / at_once / 60))

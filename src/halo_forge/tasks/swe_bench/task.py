@@ -68,7 +68,10 @@ class InstanceTask:
         return prepare_instances(instances, self.verifier, listener, workers=workers, builds=builds, dry_run=dry_run)
 
     def downloads(self, problems: Sequence[Problem], workers: int) -> list[Download]:
-        return missing_downloads([_instance(problem) for problem in problems], self.verifier, workers)
+        return list(missing_downloads([_instance(problem) for problem in problems], self.verifier, workers))
+
+    def activities(self) -> list[str]:
+        return self.verifier.activities.copy()
 
     def ignore_stored_checks(self) -> None:
         self.verifier.ignore_stored_checks()

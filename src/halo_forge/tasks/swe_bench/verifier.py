@@ -11,7 +11,7 @@ import re
 import threading
 from collections import defaultdict
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path, PurePosixPath
@@ -20,7 +20,7 @@ from halo_forge import __version__
 from halo_forge._util.scripts import shell_script
 from halo_forge.answers.edits.changes import BadEdit
 from halo_forge.dependencies.store import DependencyError
-from halo_forge.errors import Cancelled, JudgeError, UserError, last_line, pluralise, quote
+from halo_forge.errors import Cancelled, JudgeError, UserError, closest, last_line, pluralise, quote
 from halo_forge.project import Instance
 from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.sandbox.environment import speedups_enabled
@@ -29,16 +29,18 @@ from halo_forge.tasks.project import messages
 from halo_forge.tasks.project.reports import Status, TestResult
 from halo_forge.tasks.swe_bench import cache, checkout, logs, predictions, script
 from halo_forge.tasks.swe_bench.checkout import GIT, Tools
-from halo_forge.tasks.swe_bench.clones import Clone, open_clone
+from halo_forge.tasks.swe_bench.clones import Clone, needs_cloning, open_clone
 from halo_forge.tasks.swe_bench.environments import Environment
 from halo_forge.tasks.swe_bench.recipes import Recipe, recipe_of
-from halo_forge.types import Execution, Outcome, Sample, Verdict
+from halo_forge.types import Execution, JSONObject, Outcome, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 
+MAX_BUILDS = 4  # of environments at the same time
 _FORMAT = 2  # increase it when the stored archives or the check change
 _EMPTY = "the patch is empty"
 _CHECK = "check.json"
 _TIME_FACTOR, _SPARE_S = 10, 55.0  # an answer's CPU time: this multiple of gold's, plus these seconds and --time-limit
+_SIMILAR = 0.9  # of two names of tests, which mostly consist of the same path
 _SHOWN_OUTPUT = 1500  # characters from the end of the log
 _INERT = (".py", ".pyi", ".txt", ".rst", ".md", ".html")  # an editable installation sees changes to these by itself
 _SAYS_PASSED = re.compile(r"\b[1-9]\d* passed\b|^OK\b", re.M)  # in the last line of pytest or unittest
@@ -97,6 +99,8 @@ class InstanceVerifier:
         self._failed: dict[object, str] = {}  # so that a slow failure is not repeated for each sample
         self._given: dict[str, Tools] = {}  # those of --python, by repository
         self._checked_again: set[Instance] | None = None
+        self._builds = threading.Semaphore(MAX_BUILDS)
+        self.activities: list[str] = []  # the slow work that is under way, in words
 
     def verify(self, instance: Instance, sample: Sample) -> Verdict:
         """Apply the sample's patch to a fresh tree, run the tests, and return the verdict."""
@@ -135,25 +139,47 @@ class InstanceVerifier:
             raise DependencyError(f"there is no reader for the log format {quote(instance.log_parser)}; try {known}")
         return recipe_of(instance, has_environment=self._context.python is not None)
 
+    def environment(self, instance: Instance) -> Environment | None:
+        """The environment of an instance, built or not; ``None`` if it is the user's. Raises like `recipe`."""
+        pins = self.recipe(instance).pins
+        return None if pins is None else Environment(pins)
+
     def clone(self, instance: Instance) -> Clone:
         """The clone of an instance's repository, with its commit.
 
         Raises:
             DependencyError: one of the two can't be had.
         """
-        with self._once(instance.repository):
+        cloning = self._doing(f"cloning {instance.repository}") if needs_cloning(instance.repository) else nullcontext()
+        with self._once(instance.repository), cloning:
             clone = open_clone(instance.repository, self.tick)
         clone.require(instance.commit)
         return clone
 
-    def has_failed(self, repository: str) -> bool:
-        """Whether cloning a repository has failed."""
-        return repository in self._failed
-
-    def build(self, environment: Environment) -> None:
-        """Build an environment, unless it is built or has failed before."""
-        with self._once(environment):
+    def build(self, environment: Environment, instance: Instance) -> None:
+        """Build the environment that `instance` needs, unless it is built or has failed before."""
+        with self._once(environment), ExitStack() as building:
+            if not environment.is_built:
+                building.enter_context(self._builds)
+                building.enter_context(self._doing(f"building the environment of {instance.name}"))
             environment.build(self.tick)
+
+    def is_checked(self, instance: Instance) -> bool:
+        """Whether the cache has the outcome of an instance's check. Nothing is cloned or built to find out."""
+        return self._stored_check(instance) is not None
+
+    def refuse_known_fault(self, instance: Instance) -> None:
+        """Raise `DependencyError` if an earlier check has found that the instance can't be trusted here."""
+        check = self._stored_check(instance)
+        if check is not None and check["fault"] is not None:
+            raise DependencyError(check["fault"].partition("\n")[0])
+
+    def _stored_check(self, instance: Instance) -> JSONObject | None:
+        environment = self.environment(instance)
+        if self._checked_again is not None or (environment is not None and not environment.is_built):
+            return None
+        directory = self._directory(instance)
+        return _read_check(directory) if cache.is_complete(directory) else None
 
     def ignore_stored_checks(self) -> None:
         """From now on, install and check each instance again at its first use."""
@@ -174,7 +200,7 @@ class InstanceVerifier:
                     again.add(instance)
         except UserError as error:
             raise JudgeError(str(error)) from error
-        check = json.loads((prepared.directory / _CHECK).read_bytes())
+        check = _read_check(prepared.directory)
         if check["fault"] is not None:
             raise JudgeError(check["fault"])
         return prepared, check["cpu_s"]
@@ -191,18 +217,36 @@ class InstanceVerifier:
                 self._failed[key] = str(error)
                 raise
 
+    @contextmanager
+    def _doing(self, activity: str) -> Iterator[None]:
+        self.activities.append(activity)
+        try:
+            yield
+        finally:
+            self.activities.remove(activity)
+
     def _prepared(self, instance: Instance) -> Prepared:
-        recipe, python = self.recipe(instance), self._context.python
-        if recipe.pins is None:
-            assert python is not None
+        environment = self.environment(instance)
+        if environment is None:
             tools = self._given_tools(instance)
-            packages: object = (python.executable, python.version, python.packages)
         else:
-            self.build(environment := Environment(recipe.pins))
-            tools, packages = Tools.built(self._context, environment), environment.left_out()
+            self.build(environment, instance)
+            tools = Tools.built(self._context, environment)
+        return Prepared(instance, self.recipe(instance), tools, self._directory(instance))
+
+    def _directory(self, instance: Instance) -> Path:
+        """The instance's entry in the cache. Its environment has to be built, because the key has what it lacks."""
+        recipe = self.recipe(instance)
+        packages: object
+        if recipe.pins is None:
+            python = self._context.python
+            assert python is not None
+            packages = (python.executable, python.version, python.packages)
+        else:
+            packages = Environment(recipe.pins).left_out()
         content = (instance, instance.gold, instance.test_patch, instance.pass_to_pass, instance.script, recipe)
         machine = (__version__, _FORMAT, self._context.sandbox.tier, self._context.limits.memory_mb, packages)
-        return Prepared(instance, recipe, tools, cache.entry("instance", (content, machine)))
+        return cache.entry("instance", (content, machine))
 
     def _given_tools(self, instance: Instance) -> Tools:
         clone = self.clone(instance)
@@ -214,8 +258,11 @@ class InstanceVerifier:
 
     def _install_and_check(self, prepared: Prepared, directory: Path) -> None:
         instance = prepared.instance
-        checkout.install(self.clone(instance), instance.commit, prepared.recipe, prepared.tools, directory, self.tick)
-        fault, cpu_s = self._check(prepared)
+        clone = self.clone(instance)
+        with self._doing(f"installing {instance.name}"):
+            checkout.install(clone, instance.commit, prepared.recipe, prepared.tools, directory, self.tick)
+        with self._doing(f"checking {instance.name}"):
+            fault, cpu_s = self._check(prepared)
         if fault is not None:
             environment = prepared.tools.environment
             if environment is not None and (left_out := environment.left_out()):
@@ -249,6 +296,8 @@ class InstanceVerifier:
         if gold_s is None and (broken or not empty.statuses):
             why = f"{quote(broken[0].name)}: {broken[0].status}" if broken else messages.NO_TEST_REPORTED
             return f"the record has no gold patch, and its tests do not work here without one ({why})", 0.0
+        if gold_s is None and (unknown := _unknown_test(instance, empty)) is not None:
+            return unknown, 0.0
         return None, _seconds(empty.execution) if gold_s is None else gold_s
 
     def _test_gold(self, prepared: Prepared, changes: Changes, limits: ResourceLimits) -> tuple[_Run, Verdict]:
@@ -259,6 +308,28 @@ class InstanceVerifier:
             verdict = _verdict(prepared.instance, run, VerdictBuilder(Sample("", 0, "")))
             if verdict.passed or not wheels.fetch_lacking(run.execution.stderr):
                 return run, verdict
+
+
+def _read_check(directory: Path) -> JSONObject:
+    check: JSONObject = json.loads((directory / _CHECK).read_bytes())
+    return check
+
+
+def _unknown_test(instance: Instance, empty: _Run) -> str | None:
+    """The fault of a record that expects a test which does not exist, going by the run without a patch.
+
+    A test is missing there too if its file imports what only the fix defines. That shows as a failure under another
+    name, which is not like the test's.
+    """
+    missing = next((test.name for test in empty.failed if test.status is Status.MISSING), None)
+    if missing is None:
+        return None
+    others = sorted(empty.statuses.keys() - {*instance.fail_to_pass, *instance.pass_to_pass})
+    similar = closest(missing, (name for name in others if not missing.startswith(f"{name}::")), _SIMILAR)
+    if similar is None and any(empty.statuses[name] is Status.FAILED for name in others):
+        return None
+    advice = "correct its name" if similar is None else f"did you mean {similar!r}?"
+    return f"the record expects the test {missing!r}, which is never run; {advice}"
 
 
 def _test(prepared: Prepared, changes: Changes, limits: ResourceLimits, *, keeps_bytecode: bool = False) -> _Run:
