@@ -140,7 +140,7 @@ def test_a_partial_clone_of_the_users_is_only_read(
     before = (server.attempts, sorted(own.rglob("*")))
 
     clone = clones.open_clone(NAME)
-    clone.require(newest)  # its files were checked out
-    with pytest.raises(DependencyError, match=r"is a partial clone that lacks files .* without --filter"):
-        clone.require(server.commit)
+    assert clone.pack(newest, tmp_path)  # its files were checked out
+    with pytest.raises(DependencyError, match="is a partial clone that lacks a needed file; clone it without --filter"):
+        clone.pack(server.commit, tmp_path)
     assert (server.attempts, sorted(own.rglob("*"))) == before

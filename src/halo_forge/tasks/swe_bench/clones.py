@@ -66,39 +66,21 @@ class Clone:
         Raises:
             DependencyError: it lacks the commit, and can't fetch it.
         """
-        if self.is_local:
-            self._require_locally(commit)
-        elif not self._has(commit):  # the clone is older than the commit, or the commit is on no branch
-            fetch = ["fetch", "--progress", _address(self.repository), f"{commit}:refs/fetched/{commit}"]
-            try:
-                _download([f"--git-dir={self.git_directory}", *fetch], self.repository, self.tick)
-            except DependencyError as error:
-                what = f"the commit {commit[:12]} of {self.repository}"
-                raise DependencyError(f"{what} can't be fetched: {error}") from None
-
-    def _require_locally(self, commit: str) -> None:
-        where = self.git_directory.parent if self.git_directory.name == ".git" else self.git_directory
-        if not self._has(commit):
-            raise DependencyError(f"the commit {commit[:12]} is not in {where}; fetch it there, or unset {VARIABLE}")
-        if self._is_partial() and b"\n?" in self.git("rev-list", "--objects", "--no-walk", "--missing=print", commit):
-            raise DependencyError(
-                f"{where} is a partial clone that lacks files of the commit {commit[:12]}; "
-                f"clone it without --filter, or unset {VARIABLE}"
-            )
-
-    def _has(self, commit: str) -> bool:
         with suppress(DependencyError):
             self.git("cat-file", "-e", f"{commit}^{{commit}}")
-            return True
-        return False
+            return
+        if self.is_local:
+            advice = f"fetch it there, or unset {VARIABLE}"
+            raise DependencyError(f"the commit {commit[:12]} is not in {self._directory}; {advice}")
+        fetch = ["fetch", "--progress", _address(self.repository), f"{commit}:refs/fetched/{commit}"]
+        try:  # the clone is older than the commit, or the commit is on no branch
+            _download([f"--git-dir={self.git_directory}", *fetch], self.repository, self.tick)
+        except DependencyError as error:
+            raise DependencyError(f"the commit {commit[:12]} of {self.repository} can't be fetched: {error}") from None
 
-    def _is_partial(self) -> bool:
-        return any(self._objects().glob("pack/*.promisor"))
-
-    def _objects(self) -> Path:
-        """The directory of the objects, which a worktree shares with its main repository."""
-        found = self.git("rev-parse", "--path-format=absolute", "--git-path", "objects")
-        return Path(os.fsdecode(found).strip())
+    @property
+    def _directory(self) -> Path:
+        return self.git_directory.parent if self.git_directory.name == ".git" else self.git_directory
 
     def read(self, commit: str, path: str) -> bytes:
         """The content of a file at a commit."""
@@ -115,8 +97,9 @@ class Clone:
         objects = self.git("rev-list", "--objects", "--no-walk", commit)
         with tempfile.TemporaryDirectory(dir=scratch) as directory:
             # git writes a pack beside the repository's own first. So it gets an empty one that borrows the objects.
+            stored = os.fsdecode(self.git("rev-parse", "--path-format=absolute", "--git-path", "objects")).strip()
             _git(["init", "--quiet", "--bare", "--template=", "--object-format=sha1", directory], self.tick)
-            Path(directory, "objects/info/alternates").write_bytes(os.fsencode(self._objects()))
+            Path(directory, "objects/info/alternates").write_bytes(os.fsencode(stored))
             packing = ["pack-objects", "--quiet", "--window=0", "--compression=1", f"{directory}/pack"]
             _git([f"--git-dir={directory}", *packing], self.tick, objects)
             return {file.name: file.read_bytes() for file in Path(directory).glob("pack-*")}
@@ -124,7 +107,15 @@ class Clone:
     def git(self, *arguments: str) -> bytes:
         """Run git in the clone, without a network, and return its output."""
         options = [f"--git-dir={self.git_directory}", "--no-replace-objects"]
-        return _git([*options, *arguments], self.tick, env=_NO_NETWORK)
+        try:
+            return _git([*options, *arguments], self.tick, env=_NO_NETWORK)
+        except DependencyError as error:
+            if not any(self.git_directory.glob("objects/pack/*.promisor")):
+                raise
+            raise DependencyError(
+                f"{self._directory} is a partial clone that lacks a needed file; "
+                f"clone it without --filter, or unset {VARIABLE}"
+            ) from error
 
 
 def open_clone(repository: str, tick: Tick = lambda: None) -> Clone:
