@@ -12,7 +12,7 @@ Other keys are ignored, and so are the first two if there are messages. Files ar
 not, like problem files. The end token is appended to each answer, once. If a chat template opens the thinking of every
 answer, an answer without thinking is learned with empty thinking.
 
-Limits: answers are text. Tool calls and images are not supported.
+Limits: answers are text. Tool calls and images are refused.
 """
 
 from __future__ import annotations
@@ -119,6 +119,7 @@ class _Reader:
     def _examples(self, record: Record) -> Iterator[Example]:
         if record.data.get("messages") is not None:  # `prompt` and `completion` may then be lists of messages
             record = Record(record.number, {"messages": record.data["messages"]}, record.unit)
+            self._refuse_tool_calls(record)
         data = checked(DataRecord, record, self.source)
         if data.messages is not None:
             yield from self._turns(data.messages, record)
@@ -130,6 +131,14 @@ class _Reader:
             yield self._example(prompt, data.completion, record)
         else:
             yield self._example(self.tokenizer.encode_text(data.prompt), data.completion, record)
+
+    def _refuse_tool_calls(self, record: Record) -> None:
+        """Without its calls, an episode would teach a model to announce commands and never run them."""
+        messages = record.data["messages"]
+        for position, message in enumerate(messages if isinstance(messages, list) else ()):
+            if isinstance(message, dict) and message.get("tool_calls"):
+                what = f"'messages[{position}]' has tool calls, which sft train cannot learn"
+                raise self.source.bad(f"{what}; train with TRL, or record episodes with --agent-format text", record)
 
     def _turns(self, messages: list[MessageRecord], record: Record) -> Iterator[Example]:
         if self.tokenizer.style is not PromptStyle.CHAT:

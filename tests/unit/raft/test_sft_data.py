@@ -159,6 +159,7 @@ MESSAGE = {"role": "user", "content": "q"}
         ({"messages": [MESSAGE, {"role": "assistant"}]}, "'messages[1].content' is missing"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": None}]}, "'messages[1].content' must be a string"),
         ({"messages": [MESSAGE, {"role": "gpt", "content": "a"}]}, "'messages[1].role' is none of system, user,"),
+        ({"messages": [MESSAGE, {"role": "assistant", "content": "a", "tool_calls": [{}]}]}, "'messages[1]' has tool"),
         ({"messages": "q"}, "'messages' must be a list, not a string"),
         ({"messages": ["q"]}, "'messages[0]' must be an object"),
         ("[]", "a list, where a JSON object is needed"),
