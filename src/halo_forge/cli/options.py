@@ -256,7 +256,7 @@ class AgentOptions(Options):
         bool | None,
         Option(
             "--agent/--no-agent",
-            help="Let the model work on each project in a shell. Then --samples is 1, and --max-tokens 4096 a reply.",
+            help="Let the model work on each problem in a shell. Then --samples is 1, and --max-tokens 4096 a reply.",
             show_default="only for SWE-bench",
         ),
     ] = None
