@@ -22,9 +22,9 @@ test: $(VENV)/installed-dev
 	@$(BIN)/python tests/support/weights.py
 	$(PYTEST)
 
-# For every change: no model, no torch, under a minute.
+# For every change: the quick unit tests, and one thin path of every feature. No model, no torch, five minutes at most.
 test-fast: $(VENV)/installed-dev
-	$(PYTEST) -m "not slow and not nightly" tests/unit tests/golden/test_*golden.py tests/golden/test_extract.py
+	$(PYTEST) -m "smoke and not nightly"
 
 engines: $(VENV)/installed-engines
 
@@ -33,8 +33,10 @@ test-engines: $(VENV)/installed-engines
 	$(PYTEST) --skipped
 
 # Whether another build of Python runs a benchmark, and judges rightly: make test-python PYTHON=… VENV=…
+test-python: export XDG_CACHE_HOME ?= $(CURDIR)/.cache
 test-python: $(VENV)/installed
 	@$(PIP) install -qq --constraint constraints.txt hypothesis pytest pytest-timeout
+	@$(BIN)/python tests/support/weights.py
 	$(BIN)/halo-forge doctor
 	$(BIN)/halo-forge benchmark run --model smollm2-135m --prompts composed --limit 1 --greedy --max-tokens 8 --fresh \
 		--output $(VENV)/first.json

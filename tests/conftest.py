@@ -2,6 +2,7 @@
 
 import gc
 import os
+import re
 from collections import Counter
 from collections.abc import Generator, Iterator
 
@@ -33,14 +34,15 @@ __all__ = [
 
 
 _OF_MODELS = frozenset({"model_path", "model_directory", "small_file"})
+_UNIT_TESTS = re.compile(r"tests/(unit/|golden/test_\w*golden\.py|golden/test_extract)")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Property tests have the same examples every time, unless ``-m`` is given, as it is for a night: then new ones.
+    """Property tests have the same examples every time, unless ``-m`` selects the nightly tests: then new ones.
 
     How long one takes is the machine's affair.
     """
-    same = config.getoption("markexpr") == "not nightly"
+    same = config.getoption("markexpr") in ("not nightly", "smoke and not nightly")
     hypothesis.settings.register_profile("shared", deadline=None, derandomize=same)
     hypothesis.settings.load_profile("shared")
 
@@ -53,7 +55,11 @@ def pytest_xdist_auto_num_workers() -> int:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """A test that needs the model is slow, and the later cases of a test that is marked ``repeats`` are nightly."""
+    """Add the marks that follow from others.
+
+    The later cases of a test that is marked ``repeats`` are nightly, a test that needs the model is slow, and unit
+    tests that are not slow are part of the smoke tests.
+    """
     cases: Counter[str] = Counter()
     for item in items:
         if (repeats := item.get_closest_marker("repeats")) and not item.get_closest_marker("nightly"):
@@ -63,6 +69,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
                 item.add_marker("nightly")
         if _OF_MODELS.intersection(getattr(item, "fixturenames", ())):
             item.add_marker("slow")
+        if _UNIT_TESTS.match(item.nodeid) and not item.get_closest_marker("slow"):
+            item.add_marker("smoke")
 
 
 @pytest.hookimpl(wrapper=True)

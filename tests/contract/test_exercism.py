@@ -49,6 +49,7 @@ def verdict_of(judges: Judges, problem: Problem, answer: str) -> Verdict:
         *(pytest.param(slow, marks=pytest.mark.nightly) for slow in ("cpp", "go", "java", "javascript")),
     ],
 )
+@pytest.mark.smoke
 def test_an_answer_has_to_pass_the_skipped_tests_too(
     judges: Judges, request: pytest.FixtureRequest, tmp_path: Path, language: str
 ) -> None:

@@ -72,6 +72,7 @@ def processes_at_rest(judge: Judge) -> list[int]:
         time.sleep(0.01)
 
 
+@pytest.mark.smoke
 def test_answers_get_verdicts_in_order(judge: Judge) -> None:
     assert scores(judge.batch([RIGHT, WRONG, "Sorry.", RIGHT], [TESTS] * 4)) == [1.0, 0.0, 0.0, 1.0]
     verdict = judge(

@@ -68,6 +68,7 @@ def test_times_and_memory_are_measured(box: Box) -> None:
 # Input and output
 
 
+@pytest.mark.smoke
 def test_streams(box: Box) -> None:
     execution = box.sh("cat; echo error >&2", stdin=b"some\0input\xff\n")
     assert execution.stdout == b"some\0input\xff\n"

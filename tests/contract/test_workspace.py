@@ -71,6 +71,7 @@ def wait_until(condition: Callable[[], object]) -> None:
         time.sleep(0.05)
 
 
+@pytest.mark.smoke
 def test_files_outlive_a_command_and_its_shell_does_not(workspace: Open) -> None:
     ws = workspace({"src/a.txt": "one\n"})
     output(ws, "echo two >>src/a.txt; echo three >/tmp/b; echo four >~/c; export SET=1; cd src")

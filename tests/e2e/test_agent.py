@@ -77,6 +77,7 @@ def test_an_agent_solves_the_example(halo: CommandLine, form: str, sandbox: str)
     assert not (halo.directory / "r.steps.jsonl").exists()
 
 
+@pytest.mark.smoke
 def test_each_ending_is_named_and_the_files_are_judged_anyway(halo: CommandLine) -> None:
     too_long = error(400, "This model's maximum context length is 40000 tokens", "context_length_exceeded")
     broken = [

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from e2e.conftest import CommandLine
 
 ENTRIES = ("models/tiny.gguf", "references/abc/baseline.json", "unpacked/abc/model", "repositories/abc.json")
 
 
+@pytest.mark.smoke
 def test_all_parts_are_shown_and_only_those_that_can_be_made_again_are_cleared(halo: CommandLine) -> None:
     root = halo.directory / "halo-forge"
     for name in ENTRIES:

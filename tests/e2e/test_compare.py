@@ -49,6 +49,7 @@ def test_which_one_and_is_it_real(pair: CommandLine) -> None:
     assert any(line.split()[:2] == ["math", "82"] for line in lines)
 
 
+@pytest.mark.smoke
 def test_everything_as_json(pair: CommandLine) -> None:
     compare(pair, "results/base.json", "results/tuned.json", "--output", "out/compare.json")
     found = pair.json("out/compare.json")

@@ -73,6 +73,7 @@ def exported(halo: CommandLine, output: str, *options: str) -> Any:
     return json.loads(done.out)
 
 
+@pytest.mark.smoke
 def test_sft_has_each_accepted_program_once_and_marks_the_failed_try(ran: CommandLine) -> None:
     summary = exported(ran, "sft.jsonl", "run.json")
     assert summary["kept"] == {"accepted": 2, "accepted after feedback": 1}

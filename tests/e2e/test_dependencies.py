@@ -90,6 +90,7 @@ def test_jars_and_setup_are_prepared_once_read_only_and_part_of_the_run(machine:
     assert "org.example:tool:1.0" in machine(*SCORE).complaint
 
 
+@pytest.mark.smoke
 def test_a_run_says_what_is_not_prepared_and_downloads_nothing(machine: Machine) -> None:
     machine.halo.write("p.jsonl", problem({"maven": "org.example:tool:1.0"}, ":"))
     machine.halo.write("model.jsonl", {"id": "a", "text": "-"})

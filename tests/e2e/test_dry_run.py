@@ -46,6 +46,7 @@ def dry(halo: CommandLine, *words: str, env: dict[str, str] | None = None) -> tu
     return json.loads(answer.out), answer
 
 
+@pytest.mark.smoke
 def test_a_server_is_described_and_gets_no_request_for_text(ready: CommandLine) -> None:
     with serving(context=4096) as server:
         plan, answer = dry(ready, *RUN, "-m", server.url, "-n", "5", "--max-tokens", "100", *PRICES)

@@ -74,6 +74,7 @@ def test_a_run_that_read_its_problems_rightly_keeps_its_verdicts(old: CommandLin
 
 
 @pytest.mark.slow
+@pytest.mark.smoke
 def test_an_agents_run_resumes_in_the_middle_of_an_episode(old: CommandLine) -> None:
     """Episode a has passed, and b was taken as finished after an empty reply. c has three steps, one a format error."""
     output = f"{FOURTH}/agent.json"

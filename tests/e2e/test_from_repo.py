@@ -78,6 +78,7 @@ def test_the_prompt_has_the_file_and_its_imports_but_nothing_of_the_body_or_the_
     assert not [word for word in ("ascii_lowercase", "a hint", "self.cents +=", SECRET) if word in prompt]
 
 
+@pytest.mark.smoke
 def test_a_run_finds_the_environment_and_shows_what_is_marked(made: Made) -> None:
     answers = {"shop.text.user": "def user():\n    return os.environ['SHOP_USER']", "shop.text.words": "No idea."}
     lines = (json.dumps({"task_id": name, "solution": text}) for name, text in answers.items())

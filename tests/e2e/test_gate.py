@@ -27,6 +27,7 @@ def write(halo: CommandLine, *counts: int) -> None:
         ((10, 10, 144), 4, "more problems would probably decide it"),
     ],
 )
+@pytest.mark.smoke
 def test_the_exit_status_is_the_outcome(halo: CommandLine, counts: tuple[int, ...], status: int, says: str) -> None:
     write(halo, *counts)
     answer = halo(*GATE)

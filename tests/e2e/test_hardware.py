@@ -35,6 +35,7 @@ def hardware(halo: CommandLine, name: str = "x.json") -> Any:
 
 
 @no_gpu
+@pytest.mark.smoke
 def test_machine_without_a_gpu(ready: CommandLine) -> None:
     answer = ready(*RUN, "--samples", "3", "--k", "1", "--output", "x.json", "--hardware-metrics")
     assert answer.status == 0, answer.err

@@ -39,6 +39,7 @@ def cache(tmp_path: Path) -> Path:
     return tmp_path
 
 
+@pytest.mark.smoke
 def test_what_was_fetched_is_listed(cache: Path) -> None:
     done = halo_forge(cache, "models", "list")
     assert done.returncode == 0

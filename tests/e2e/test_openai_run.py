@@ -47,6 +47,7 @@ def holding(directory: Path, words: str) -> list[Path]:
     return [path for path in directory.rglob("*") if path.is_file() and words.encode() in path.read_bytes()]
 
 
+@pytest.mark.smoke
 def test_a_run_and_where_the_key_is_not(halo: CommandLine, server: Server) -> None:
     environment = {"OPENAI_API_KEY": KEY, "XDG_CACHE_HOME": str(halo.directory / "cache")}
     answered = halo("benchmark", "run", "--model", server.url, *SETTINGS, "--results-jsonl", env=environment)

@@ -73,6 +73,7 @@ def test_the_base_install_has_no_torch() -> None:
     assert not [line for line in base if re.match(r"(torch|transformers|vllm|trl)\b", line)]
 
 
+@pytest.mark.smoke
 def test_data_list_and_show(halo: CommandLine) -> None:
     listed = halo("data", "list")
     assert re.findall(r"^(demo\S*) ", listed.out, re.MULTILINE) == ["demo", "demo-train"]

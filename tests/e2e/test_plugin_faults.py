@@ -115,6 +115,7 @@ def test_a_plug_in_says_where_it_failed(ready: CommandLine) -> None:
     assert detail.startswith("KeyError: 'oops' (hf_words.py:")
 
 
+@pytest.mark.smoke
 def test_a_file_that_a_plug_in_leaves_open_is_flushed_at_exit(halo: CommandLine) -> None:
     """A module and its functions refer to each other, so only the garbage collector closes the file."""
     (halo.directory / "logs.py").write_text("log = open('log', 'w')\ndef note():\n    log.write('kept')\n")

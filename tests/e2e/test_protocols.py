@@ -23,6 +23,7 @@ def ready(halo: CommandLine) -> CommandLine:
 
 
 @pytest.mark.slow
+@pytest.mark.smoke
 def test_a_protocol_judges_like_its_harness_and_the_result_and_the_comparison_name_it(ready: CommandLine) -> None:
     ran = ready(*RUN, "--protocol", "lm-eval", "--max-tokens", "64", "--output", "harness.json")
     assert ran.status == 0, ran.err

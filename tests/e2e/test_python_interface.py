@@ -107,6 +107,7 @@ def test_functions_without_a_name_never_share_samples_and_may_run_in_threads_and
         hf.compare(right, wrong)
 
 
+@pytest.mark.smoke
 def test_the_manuals_example_of_a_function() -> None:
     pytest.importorskip("pandas")
     section = MANUAL.read_text().split("\n## Your own model and problems\n")[1]

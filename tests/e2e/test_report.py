@@ -65,6 +65,7 @@ def test_what_is_kept_for_it(scored: CommandLine) -> None:
     ]  # fmt: skip
 
 
+@pytest.mark.smoke
 def test_benchmark_run(halo: CommandLine) -> None:
     halo.write("problems.jsonl", *PROBLEMS)
     halo.write("answers.jsonl", *({"problem_id": p["id"], "text": f"print({p['id'][1:]})"} for p in PROBLEMS))

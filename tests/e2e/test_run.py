@@ -85,6 +85,7 @@ def test_the_published_command(ready: CommandLine) -> None:
         assert word in answer.out
 
 
+@pytest.mark.smoke
 def test_defaults(ready: CommandLine) -> None:
     answer = ready(*RUN)
     assert answer.status == 0, answer.err

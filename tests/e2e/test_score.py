@@ -16,6 +16,7 @@ from support.environments import make_environment
 HUMANEVAL = load_problems("humaneval").problems
 
 
+@pytest.mark.smoke
 def test_human_eval_completions_of_a_subset(halo: CommandLine) -> None:
     lines = [{"task_id": p.id, "completion": p.solution} for p in HUMANEVAL[:6]]
     lines += [{"task_id": p.id, "completion": "    return None\n"} for p in HUMANEVAL[:4]]

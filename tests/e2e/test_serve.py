@@ -74,6 +74,7 @@ def run_code(server: httpx.Client, code: str, stdin: str | None = None, **more: 
     return answer
 
 
+@pytest.mark.smoke
 def test_a_program_gets_its_input_and_returns_its_output(server: httpx.Client) -> None:
     answer = run_code(server, "import sys; print(input()); print('oh', file=sys.stderr)", "é\n")
     result = answer["run_result"]

@@ -198,6 +198,7 @@ def test_a_missing_commit_of_every_instance_is_one_line(halo: CommandLine, machi
     assert "the commit abcdef0123 is not in" in answer.complaint
 
 
+@pytest.mark.smoke
 def test_a_run_is_compared_with_published_reports(halo: CommandLine, machine: Machine) -> None:
     halo.write("set.jsonl", machine.shapes.record(1))
     halo.write("preds.jsonl", prediction(machine.shapes.patch({SOURCE: FIXED})))

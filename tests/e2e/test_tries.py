@@ -86,6 +86,7 @@ def by_seed(body: Body) -> str:
     return f"{(RIGHT, WRONG, BROKEN, WRONG)[body['seed'] % 4]}\nSeed {body['seed']}."
 
 
+@pytest.mark.smoke
 def test_later_tries_are_counted_apart_from_the_first(ready: CommandLine) -> None:
     once, thrice = run(ready, "once", "-n", "2"), run(ready, "x", "-n", "2", "--tries", "3")
     assert thrice["pass_after_tries"] == {"1": 2 / 8, "2": 5 / 8, "3": 6 / 8}
