@@ -116,6 +116,28 @@ class Step:
         """Whether the server sent an error instead of the reply and its token counts, as it may for a broken call."""
         return self.format_error is not None and not self.text and self.n_tokens is None
 
+    @property
+    def last_command(self) -> str | None:
+        """The command that is running, or else the last one; ``None`` for a reply without a call."""
+        running = next((call for call in self.calls if call.output is None), None)
+        return (running or self.calls[-1]).shown if self.calls else None
+
+
+@dataclass(frozen=True, slots=True)
+class EpisodeProgress:
+    """How far an episode is that has not ended.
+
+    Attributes:
+        steps: the replies of the model so far.
+        tokens: the tokens that the model has generated in them.
+    """
+
+    problem_id: str
+    index: int
+    steps: int
+    tokens: int
+    last_command: str | None
+
 
 @dataclass(frozen=True, slots=True)
 class Episode:

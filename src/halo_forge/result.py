@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import replace
+from enum import StrEnum
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, computed_field, model_validator
@@ -326,6 +327,31 @@ class CommonFailure(_ResultModel):
     """what may help"""
 
 
+class RunState(StrEnum):
+    """Whether a process is working on an unfinished run."""
+
+    RUNNING = "running"
+    STOPPED = "stopped"
+
+
+class Unfinished(_ResultModel):
+    """How far a run is that has not written its result. The counts are of first tries."""
+
+    state: RunState
+    judged: Count = 0
+    """samples with a verdict, and those that could not be judged"""
+    wanted: Count | None = None
+    """requested samples; null for a run of a release that did not store the number"""
+    waiting: Count = 0
+    """samples that are generated and not yet judged"""
+    playing: Count = 0
+    """episodes that have a step and no ending"""
+
+    def __str__(self) -> str:
+        of_all = "" if self.wanted is None else f" of {self.wanted}"
+        return f"{self.state}, {self.judged}{of_all} judged"
+
+
 def _caveats_without_home(caveats: tuple[Caveat, ...]) -> tuple[Caveat, ...]:
     return tuple(replace(one, what=without_home(one.what), advice=without_home(one.advice)) for one in caveats)
 
@@ -362,6 +388,8 @@ class Result(_ResultModel):
     """samples that could not be judged; they are excluded from every rate"""
     missing: Count = 0
     """planned samples that were not generated or judged because the run ended early"""
+    unfinished: Unfinished | None = _omitted_if_none()
+    """only in the report of a running or stopped run, whose rates are not final; never in a run's own result file"""
     worst_case_pass_at_1: Rate | None = _omitted_if_none()
     """pass@1 if all unscored and missing samples failed; only if there are any"""
     outcomes: dict[str, Count] = {}

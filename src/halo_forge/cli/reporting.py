@@ -90,7 +90,7 @@ def files_of(results: Sequence[Result]) -> list[Path]:
 
 def load(paths: Sequence[str]) -> list[Result]:
     """Load the results at `paths`, and print a note on each file that is skipped."""
-    loaded = load_results(paths)
+    loaded = load_results(paths, unfinished=True)
     for line in loaded.notes:
         note(f"note: {line}")
     return loaded.results

@@ -69,7 +69,7 @@ class Leaderboard:
             for row in comparison.rows
             if row.samples and (value := row.pass_at_k[self.k].value) is not None
         }
-        if len(scores) < 2:
+        if len(scores) < 2 or comparison.unfinished:
             return {}
         best = {name for name, score in scores.items() if score == max(scores.values())}
         apart = [{pair.a, pair.b} for pair in comparison.pairs if pair.distinguishable]
@@ -80,7 +80,9 @@ class Leaderboard:
         }
 
     def mean(self, model: str) -> float | None:
-        """The mean pass@k, in which every benchmark counts the same; ``None`` unless the model has them all."""
+        """The mean pass@k, in which every benchmark counts the same; ``None`` unless all are there and finished."""
+        if any(comparison.unfinished for comparison in self.benchmarks.values()):
+            return None
         rows = [self.row(model, benchmark) for benchmark in self.benchmarks]
         scores = [value for row in rows if row is not None and (value := row.pass_at_k[self.k].value) is not None]
         return fmean(scores) if len(scores) == len(rows) else None

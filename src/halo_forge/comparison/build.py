@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations
+from typing import TypeVar
 
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
@@ -17,6 +18,8 @@ from halo_forge.result import ProblemCount, Result
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.tries import AfterTries, counts_after, first_try
 from halo_forge.types import UNCATEGORIZED, Estimate
+
+_Key = TypeVar("_Key")
 
 _LEVEL = 0.05
 _NEAR_0 = 1e-9  # a bound that only just excludes 0
@@ -42,12 +45,19 @@ def build_comparison(
     names = common_problems(results)
     tries = min(result.most_tries for result in results)
     rows = tuple(_row(result, names, ks, metrics) for result in results)
+    if tries != 1:
+        rows = tuple(_with_other_try(row, names, tries) for row in rows)
+    categories = _categories(results, names, ks[0])
+    if any(result.unfinished is not None for result in results):
+        # The problems that are judged first are no random choice, which an interval assumes.
+        rows = tuple(map(_without_intervals, rows))
+        categories = tuple(replace(one, pass_at_k=_only_values(one.pass_at_k)) for one in categories)
     return Comparison(
         ks=tuple(ks),
         baseline=baseline,
-        rows=rows if tries == 1 else tuple(_with_other_try(row, names, tries) for row in rows),
+        rows=rows,
         pairs=_pairs(results, baseline, names, ks[0]),
-        categories=_categories(results, names, ks[0]),
+        categories=categories,
         remarks=tuple(remarks(results)),
         forced=tuple(forced),
         tries=tries if isinstance(results[0], AfterTries) else 1,
@@ -132,6 +142,25 @@ def _row(result: Result, names: Sequence[str], ks: Sequence[int], metrics: Seque
     )
 
 
+def _without_intervals(row: Row) -> Row:
+    return replace(
+        row,
+        pass_rate=_only_value(row.pass_rate),
+        pass_at_k=_only_values(row.pass_at_k),
+        rerun_se=dict.fromkeys(row.rerun_se),
+        metrics=_only_values(row.metrics),
+        compile_rate=_only_value(row.compile_rate),
+    )
+
+
+def _only_values(rates: Mapping[_Key, Estimate]) -> dict[_Key, Estimate]:
+    return {key: _only_value(rate) for key, rate in rates.items()}
+
+
+def _only_value(rate: Estimate) -> Estimate:
+    return replace(rate, low=None, high=None)
+
+
 def _with_other_try(row: Row, names: Sequence[str], tries: int) -> Row:
     """A copy of a table row with one more metric, so that it shows the pass rate both before and after feedback.
 
@@ -164,6 +193,9 @@ def _pairs(results: Sequence[Result], baseline: str, names: Sequence[str], k: in
     base = next(result for result in results if result.name == baseline)
     others = [result for result in results if result is not base]
     wanted = [(other, base) for other in others] + [(later, earlier) for earlier, later in combinations(others, 2)]
+    if (early := next((result for result in results if result.unfinished is not None), None)) is not None:
+        # Its judged problems are the common ones, so this concerns the pairs of finished results too.
+        return tuple(Pair(a.name, b.name, why_not=f"the run of {early.name} is unfinished") for a, b in wanted)
     pairs = [_pair(a, b, names, k) for a, b in wanted]
     tested = [pair.p_value for pair in pairs if pair.p_value is not None]
     corrected = iter(holm(tested))

@@ -37,10 +37,11 @@ _UNKNOWN = object()
 def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> list[str]:
     """Reasons against comparing the results, one text each; empty if they may be compared."""
     results = _printable(results)
+    finished = [result for result in results if result.unfinished is None]  # the others get no verdict anyway
     settings = {path: name for path, name in _decisive(results).items() if not any_token_limit or path != _MAX_TOKENS}
     if any(isinstance(result, AfterTries) for result in results):
         settings[_FEEDBACK] = "feedback"
-    return [*_problems(results), *_settings(results, settings), *_packages(results)]
+    return [*_problems(finished), *_settings(results, settings), *_packages(results)]
 
 
 def token_limits(results: Sequence[Result]) -> list[str]:
@@ -52,6 +53,7 @@ def remarks(results: Sequence[Result]) -> list[str]:
     """Differences that are allowed, and settings that are unknown, one line each."""
     results = _printable(results)
     return [
+        *_unfinished(results),
         *_protocols(results),
         *_tries(results),
         *_agents(results),
@@ -124,6 +126,11 @@ def _packages(results: Sequence[Result]) -> Iterator[str]:
             "packages that differ",
             {path: ", ".join(sorted(names - common)) or "none" for path, names in installed.items()},
         )
+
+
+def _unfinished(results: Sequence[Result]) -> Iterator[str]:
+    if len(results) > 1 and any(result.unfinished is not None for result in results):
+        yield f"all rates cover only the problems that every run has judged so far: {len(common_problems(results))}"
 
 
 def _protocols(results: Sequence[Result]) -> Iterator[str]:

@@ -161,8 +161,15 @@ class Comparison:
         return self.ks[0]
 
     @property
+    def unfinished(self) -> list[str]:
+        """The names of the results whose run is running or stopped. With any of them, nothing is tested or ranked."""
+        return [row.result.name for row in self.rows if row.result.unfinished is not None]
+
+    @property
     def trade_offs(self) -> tuple[TradeOff, ...]:
         """The score against file size, memory, speed, energy and cost, as far as these are known."""
+        if self.unfinished:
+            return ()
         return trade_offs({row.result.name: (row.pass_at_k[self.k], [row.result]) for row in self.rows})
 
     @property

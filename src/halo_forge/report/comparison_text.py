@@ -54,6 +54,8 @@ def best_first(comparison: Comparison) -> list[Row]:
 
 def headline(comparison: Comparison) -> str:
     """The answer to "which one is best?", for readers who read nothing else."""
+    if comparison.unfinished:
+        return f"No verdict while a run is unfinished: {', '.join(comparison.unfinished)}."
     ranked = best_first(comparison)
     if len(ranked) < 2:
         return "No verdict: fewer than two of these results have counts for problems that they share."

@@ -5,7 +5,7 @@ Computing: `summary` builds a `halo_forge.result.Result`, and `tries` adds the l
 
 Reading: `find` finds result files and gives the results short, unique names. `result_file` parses a result's JSON, or a
 file with one line per sample. `beside` and `records` read the samples and problems that are stored next to a result.
-`raft_run` reads the summary of a RAFT run.
+`raft_run` reads the summary of a RAFT run, and `unfinished` a run that has no result yet.
 
 Nothing is written or printed here. The counts in a file are trusted: only values that would break the arithmetic are
 refused.

@@ -14,7 +14,7 @@ from halo_forge.errors import pluralise, quote
 from halo_forge.languages import Language
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems.base import ProblemSet
-from halo_forge.result import Result
+from halo_forge.result import Result, RunState
 from halo_forge.results.idle_tests import has_idle_test
 from halo_forge.results.symptoms import Affected, Symptoms, most_first
 from halo_forge.types import Anomaly, Caveat, Feedback, Problem, TestStyle
@@ -54,6 +54,11 @@ def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> tu
     )
 
 
+def unfinished_caveats(result: Result, symptoms: Symptoms) -> tuple[Caveat, ...]:
+    """The caveats of a result with `Result.unfinished`. Those that need the problems' tests come with the final one."""
+    return tuple(_of_all_kinds(_JudgedRun(result, (), symptoms)))
+
+
 def caveats_of(result: Result) -> tuple[Caveat, ...]:
     """The caveats of a loaded result. If its file lists none, they are derived from its other keys."""
     if "caveats" in result.model_fields_set:
@@ -78,8 +83,26 @@ def _of_all_kinds(run: _JudgedRun) -> Iterator[Caveat]:
     return (caveat for kind in _KINDS for caveat in kind(run))
 
 
+def _unfinished(run: _JudgedRun) -> Iterator[Caveat]:
+    result = run.result
+    if (progress := result.unfinished) is None:
+        return
+    what = f"UNFINISHED ({progress})"
+    if progress.judged == progress.wanted:
+        what += ": later tries are missing" if result.most_tries > 1 else ": the result is not written yet"
+    elif result.samples.total:
+        first = "short episodes finish first" if result.agent else "the samples that finish first are not typical"
+        what += f": {first}, so the rates so far may mislead"
+        if progress.wanted:
+            lowest = result.samples.passed / progress.wanted
+            highest = lowest + (result.missing + result.unscored) / progress.wanted
+            what += f"; in the end, between {lowest:.1%} and {highest:.1%} will have passed"
+    advice = "run the same command again to resume" if progress.state is RunState.STOPPED else ""
+    yield Caveat("unfinished", what, advice, samples=None if progress.wanted is None else result.missing)
+
+
 def _incomplete(run: _JudgedRun) -> Iterator[Caveat]:
-    if missing := run.result.missing:
+    if (missing := run.result.missing) and run.result.unfinished is None:
         subject = pluralise(missing, "sample is", "samples are")
         what = f"NOT COMPLETE: {subject} missing; these numbers cover only the other samples{_worst_case(run)}"
         yield Caveat("incomplete", what, "run the same command again", samples=missing)
@@ -218,7 +241,7 @@ def _prompt_too_long(run: _JudgedRun) -> Iterator[Caveat]:
     if (found := run.symptoms.prompt_too_long).samples:
         what = (
             f"the prompt did not fit the model's context for {len(found.problems)} of "
-            f"{pluralise(len(run.problems), 'problem')} ({_ids(sorted(found.problems))}), which counts as a failure"
+            f"{pluralise(run.result.total or 0, 'problem')} ({_ids(sorted(found.problems))}), which counts as a failure"
         )
         yield _on_samples("prompt_too_long", found, what, "give the model a longer context, or shorten the prompts")
 
@@ -227,7 +250,8 @@ def _prompt_cut(run: _JudgedRun) -> Iterator[Caveat]:
     if (found := run.symptoms.anomalies.get(Anomaly.PROMPT_CUT)) is not None:
         what = (
             f"the server cut the prompt to fit its context for {len(found.problems)} of "
-            f"{pluralise(len(run.problems), 'problem')} ({_ids(sorted(found.problems))}), so the model saw only a part"
+            f"{pluralise(run.result.total or 0, 'problem')} ({_ids(sorted(found.problems))}), "
+            "so the model saw only a part"
         )
         yield _on_samples("prompt_cut", found, what, "give the server a longer context, and start over with --fresh")
 
@@ -393,6 +417,7 @@ def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
+    _unfinished,
     _incomplete,
     _not_judged,
     _refused,

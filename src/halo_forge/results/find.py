@@ -22,6 +22,8 @@ from halo_forge.results.result_file import (
     read_result,
     read_sample_lines,
 )
+from halo_forge.results.unfinished import files_of_run, read_unfinished, state_of
+from halo_forge.store import RunFiles
 
 ResultSource = Result | str | os.PathLike[str]
 """A result, its file, or a folder of results."""
@@ -41,11 +43,15 @@ class LoadedResults(NamedTuple):
     notes: list[str]
 
 
-def load_results(sources: Sequence[ResultSource]) -> LoadedResults:
+def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -> LoadedResults:
     """Load every result of `sources`, in order, with unique names. A file that is named twice is read once.
 
     Settings of runs and earlier comparisons are skipped, because a shell pattern such as ``results/*.json`` matches
     them too.
+
+    Args:
+        unfinished: also read running and stopped runs, as results with `Result.unfinished`. A run that is being
+            extended then gives its present state instead of its earlier result.
 
     Raises:
         ResultFileError: a file cannot be read or is not a result, or a folder holds none.
@@ -60,15 +66,36 @@ def load_results(sources: Sequence[ResultSource]) -> LoadedResults:
         if os.path.isdir(path) and (published := swe_bench.read_logs(path)) is not None:
             loaded.results.append(published)
             continue
-        for file in _folder(path) if os.path.isdir(path) else [path]:
-            if (real := os.path.realpath(file)) not in seen:
-                seen.add(real)
+        for file in _folder(path, loaded.notes, unfinished) if os.path.isdir(path) else [path]:
+            run = _unfinished_run(file) if unfinished else None
+            if (real := os.path.realpath(file if run is None else run.result)) in seen:
+                continue
+            seen.add(real)
+            if run is None:
                 _load(file, loaded)
+            else:
+                loaded.results.append(read_unfinished(run))
+        for result in () if unfinished else loaded.results[before:]:
+            if result.unfinished is not None:  # the saved report of such a run
+                raise _not_finished(result)
         # In the folder of a decision, put the baseline first. Sorting by name could swap the two results, and reverse
         # the answer of a gate.
         if [result.setting("looks", "role") for result in loaded.results[before:]] == ["candidate", "baseline"]:
             loaded.results[before:] = reversed(loaded.results[before:])
     return LoadedResults(with_names(swe_bench.matched(loaded.results, loaded.notes)), loaded.notes)
+
+
+def _unfinished_run(path: str) -> RunFiles | None:
+    """The running or stopped run that `path` names; ``None`` for anything else."""
+    files = files_of_run(path)
+    return files if files is not None and state_of(files) is not None else None
+
+
+def _not_finished(result: Result) -> ResultFileError:
+    return ResultFileError(
+        f"{quote_path(result.path)} is unfinished ({result.unfinished}), so its rates may mislead; let the run "
+        "finish, or look at it with benchmark report"
+    )
 
 
 def _load(path: str, loaded: LoadedResults) -> None:
@@ -77,6 +104,10 @@ def _load(path: str, loaded: LoadedResults) -> None:
         if not os.path.exists(f"{result}.json") and not os.path.isfile(result):
             loaded.notes.append(f"{quote_path(path)} belongs to a run that has no result yet; run its command again")
         return
+    if (run := _unfinished_run(path)) is not None:
+        if not run.result.exists() or path.endswith(run.samples.name):
+            raise _not_finished(read_unfinished(run))
+        loaded.notes.append(f"{quote_path(path)} is an earlier result of a run that has been started again since")
     source = Source(path, ResultFileError)
     with open_file(path, source, wanted="a result file, or a folder of them") as stream:
         if _has_sample_lines(path):
@@ -109,31 +140,36 @@ def _starts_like_result(path: Path) -> bool:
         return False
 
 
-def _folder(path: str) -> list[str]:
+def _folder(path: str, notes: list[str], unfinished: bool) -> list[str]:
     """The result files under a folder, sorted by name, with numbers in numerical order."""
-    found = sorted(_results_under(Path(path), _MAX_DEPTH), key=_natural)
+    files = list(_files_under(Path(path), _MAX_DEPTH))
+    found = [str(file) for file in files if _may_be_result(file)]
     # Prefer result files to their sample lines.
     found = [file for file in found if not _has_sample_lines(file)] or found
+    runs = (files_of_run(file) for file in files if file.name.endswith(_RUN) and file.parent.suffix != ".tries")
+    without_result = sorted(str(run.result) for run in runs if run is not None and not run.result.exists())
+    if unfinished:
+        found += without_result
+    else:
+        notes += [f"{quote_path(file)} is left out, because its run is not finished" for file in without_result]
     if not found:
-        unfinished = next(Path(path).rglob(f"*{_RUN}"), None)
         advice = "name the result files themselves"
-        if unfinished is not None:
-            advice = f"the run of {unfinished.name.removesuffix(_RUN)} is not finished: run its command again"
+        if without_result:
+            advice = f"the run of {stem(without_result[0])} is not finished: run its command again"
         raise ResultFileError(f"{quote_path(path)}: there is no result in this folder; {advice}")
-    return found
+    return sorted(found, key=_natural)
 
 
-def _results_under(folder: Path, depth: int) -> Iterator[str]:
+def _files_under(folder: Path, depth: int) -> Iterator[Path]:
     try:
         entries = list(folder.iterdir())
     except OSError as fault:
         raise ResultFileError(f"{quote_path(str(folder))}: cannot be read: {fault.strerror}") from None
     for entry in entries:
-        if entry.is_dir():
-            if depth and not entry.name.startswith("."):
-                yield from _results_under(entry, depth - 1)
-        elif _may_be_result(entry):
-            yield str(entry)
+        if not entry.is_dir():
+            yield entry
+        elif depth and not entry.name.startswith("."):
+            yield from _files_under(entry, depth - 1)
 
 
 def _may_be_result(path: Path) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from halo_forge.hardware.figures import summarize_hardware
@@ -26,7 +26,8 @@ from halo_forge.results.common_failure import FailureReasons
 from halo_forge.results.episodes import EpisodeTally
 from halo_forge.results.swe_bench import instance_ids
 from halo_forge.results.symptoms import Symptoms, most_first
-from halo_forge.store import JudgedSample, Times, phase_spans
+from halo_forge.store import JudgedSample, PhaseSpans
+from halo_forge.store.pending import ProblemFacts
 from halo_forge.types import (
     UNCATEGORIZED,
     FinishReason,
@@ -34,7 +35,6 @@ from halo_forge.types import (
     Outcome,
     Prices,
     Problem,
-    TestStyle,
     Verdict,
 )
 
@@ -99,6 +99,106 @@ class Totals:
         )
 
 
+class Summary:
+    """Running counts for the samples of a run, from which a result can be made at any time.
+
+    Attributes:
+        symptoms: the signs of trouble in the samples so far.
+    """
+
+    def __init__(self, problems: Sequence[ProblemFacts]) -> None:
+        self.symptoms = Symptoms()
+        self._problems = problems
+        self._tallies = {problem.id: _Tally() for problem in problems}
+        self._totals = Totals()
+        self._failures = FailureReasons()
+        self._episodes = EpisodeTally()
+        self._spans = PhaseSpans({}, {})
+
+    def add(self, problem: Problem, one: JudgedSample) -> None:
+        """Count a sample of `problem`."""
+        tally = self._tallies[problem.id]
+        self._totals.add(one)
+        self._spans.add(one.times)
+        self.symptoms.add(problem, one.sample, one.verdict)
+        if one.verdict.outcome is Outcome.JUDGE_ERROR:
+            tally.unscored += 1
+            return
+        tally.add(one.verdict)
+        self._failures.add(problem, one.sample, one.verdict)
+        if one.sample.episode is not None:
+            self._episodes.add(one.sample.episode, passed=one.verdict.passed)
+
+    def result(
+        self,
+        ks: Sequence[int],
+        run: JSONObject,
+        wanted: int,
+        *,
+        metrics: Sequence[Metric] = (),
+        prices: Prices | None = None,
+        measured: Sequence[Session] = (),
+        instances: Sequence[str] = (),
+    ) -> Result:
+        """The result without its caveats. `instances` are the ids for SWE-bench's rate; `summarize` has the rest."""
+        tallies, totals, symptoms, spans = self._tallies, self._totals, self.symptoms, self._spans
+        scored = [(problem, tally) for problem in self._problems if (tally := tallies[problem.id]).n]
+        counts = [(tally.n, tally.passed) for _, tally in scored]
+        pass_rate = mean_pass_at_k([(1, int(tally.first_passed)) for _, tally in scored], 1)
+        compile_rate = mean_rate([(tally.n, tally.compiled) for _, tally in scored])
+        bad_edits = mean_rate([(tally.n, tally.bad_edits) for problem, tally in scored if problem.is_tree])
+        pass_at_k = {k: mean_pass_at_k(counts, k) for k in ks}
+        extra_metrics = {metric.name: metric.mean(counts) for metric in metrics}
+        solved = sum(tally.passed > 0 for _, tally in scored)
+        tokens = totals.tokens(spans.generation_s, symptoms.only_reasoning.samples)
+        notes = _hardware_notes(run)
+        return Result(
+            total=len(scored),
+            passed=sum(tally.first_passed for _, tally in scored),
+            pass_rate=pass_rate.value,
+            pass_at_k={k: estimate.value for k, estimate in pass_at_k.items()},
+            by_category=_by_category(scored),
+            timing=Timing(generation_time=spans.generation_s, verification_time=spans.judging_s),
+            metrics={name: estimate.value for name, estimate in extra_metrics.items()},
+            compile_rate=compile_rate.value,
+            bad_edit_rate=bad_edits.value,
+            solved=solved,
+            samples=SampleCount(
+                total=sum(tally.n for _, tally in scored),
+                compiled=sum(tally.compiled for _, tally in scored),
+                passed=sum(tally.passed for _, tally in scored),
+                repeats=sum(tally.repeats for _, tally in scored),
+            ),
+            unscored=totals.outcomes[Outcome.JUDGE_ERROR],
+            missing=wanted - totals.outcomes.total(),
+            worst_case_pass_at_1=_worst_case(list(tallies.values()), wanted, run.get("samples")),
+            outcomes={outcome.value: totals.outcomes[outcome] for outcome in Outcome if totals.outcomes[outcome]},
+            agent=self._episodes.count(),
+            swe_bench=_official_rate([tallies[name] for name in instances]),
+            tokens=tokens,
+            cost=None if prices is None else cost_of(tokens, solved, prices),
+            hardware=summarize_hardware(measured, spans, tokens=tokens.completion, solved=solved, notes=notes),
+            intervals=Intervals(
+                pass_rate=pass_rate.bounds,
+                compile_rate=compile_rate.bounds,
+                bad_edit_rate=bad_edits.bounds,
+                pass_at_k={k: estimate.bounds for k, estimate in pass_at_k.items()},
+                metrics={name: estimate.bounds for name, estimate in extra_metrics.items()},
+            ),
+            common_failure=self._failures.most_common(),
+            missing_modules={name: found.samples for name, found in most_first(symptoms.missing_modules)},
+            answered_by={name: found.samples for name, found in most_first(symptoms.models)},
+            judged_by=_judged_by(self._problems),
+            problems={
+                problem.id: ProblemCount(
+                    n=tally.n, c=tally.passed, hash=problem.hash, compiled=tally.compiled, category=problem.category
+                )
+                for problem, tally in scored
+            },
+            run=run,
+        )
+
+
 def summarize(
     problems: ProblemSet,
     judged: Iterable[JudgedSample],
@@ -118,89 +218,24 @@ def summarize(
         prices: token prices; without them the result has no cost.
         measured: hardware measurements; without them the result has no hardware figures.
     """
-    tallies = {problem.id: _Tally() for problem in problems.problems}
     by_id = {problem.id: problem for problem in problems.problems}
-    totals, failures, symptoms, episodes = Totals(), FailureReasons(), Symptoms(), EpisodeTally()
+    summary = Summary([ProblemFacts.of(problem) for problem in problems.problems])
+    for one in judged:
+        if (problem := by_id.get(one.sample.problem_id)) is not None:
+            summary.add(problem, one)
+    instances = instance_ids(problems.problems)
+    result = summary.result(ks, run, wanted, metrics=metrics, prices=prices, measured=measured, instances=instances)
+    caveats = find_caveats(result, problems, summary.symptoms)
+    return result.model_copy(update={"caveats": caveats, "warnings": tuple(map(str, caveats))})
 
-    def seen() -> Iterable[Times]:
-        for one in judged:
-            tally = tallies.get(one.sample.problem_id)
-            if tally is None:
-                continue
-            totals.add(one)
-            problem = by_id[one.sample.problem_id]
-            symptoms.add(problem, one.sample, one.verdict)
-            if one.verdict.outcome is Outcome.JUDGE_ERROR:
-                tally.unscored += 1
-            else:
-                tally.add(one.verdict)
-                failures.add(problem, one.sample, one.verdict)
-                if one.sample.episode is not None:
-                    episodes.add(one.sample.episode, passed=one.verdict.passed)
-            yield one.times
 
-    spans = phase_spans(seen())
-    scored = [(problem, tally) for problem in problems.problems if (tally := tallies[problem.id]).n]
-    counts = [(tally.n, tally.passed) for _, tally in scored]
-    pass_rate = mean_pass_at_k([(1, int(tally.first_passed)) for _, tally in scored], 1)
-    compile_rate = mean_rate([(tally.n, tally.compiled) for _, tally in scored])
-    bad_edits = mean_rate([(tally.n, tally.bad_edits) for problem, tally in scored if problem.work is not None])
-    pass_at_k = {k: mean_pass_at_k(counts, k) for k in ks}
-    extra_metrics = {metric.name: metric.mean(counts) for metric in metrics}
-    solved = sum(tally.passed > 0 for _, tally in scored)
-    tokens = totals.tokens(spans.generation_s, symptoms.only_reasoning.samples)
+def _hardware_notes(run: JSONObject) -> list[str]:
     notes = []
     if run["model"].get("engine") == "openai":
         notes.append("a server ran the model; the hardware figures do not include a remote server")
     if "cluster" in run:
         notes.append("other machines judged, and their hardware is in no figure")
-    result = Result(
-        total=len(scored),
-        passed=sum(tally.first_passed for _, tally in scored),
-        pass_rate=pass_rate.value,
-        pass_at_k={k: estimate.value for k, estimate in pass_at_k.items()},
-        by_category=_by_category(scored),
-        timing=Timing(generation_time=spans.generation_s, verification_time=spans.judging_s),
-        metrics={name: estimate.value for name, estimate in extra_metrics.items()},
-        compile_rate=compile_rate.value,
-        bad_edit_rate=bad_edits.value,
-        solved=solved,
-        samples=SampleCount(
-            total=sum(tally.n for _, tally in scored),
-            compiled=sum(tally.compiled for _, tally in scored),
-            passed=sum(tally.passed for _, tally in scored),
-            repeats=sum(tally.repeats for _, tally in scored),
-        ),
-        unscored=totals.outcomes[Outcome.JUDGE_ERROR],
-        missing=wanted - totals.outcomes.total(),
-        worst_case_pass_at_1=_worst_case(list(tallies.values()), wanted, run.get("samples")),
-        outcomes={outcome.value: totals.outcomes[outcome] for outcome in Outcome if totals.outcomes[outcome]},
-        agent=episodes.count(),
-        swe_bench=_official_rate(problems.problems, tallies),
-        tokens=tokens,
-        cost=None if prices is None else cost_of(tokens, solved, prices),
-        hardware=summarize_hardware(measured, spans, tokens=tokens.completion, solved=solved, notes=notes),
-        intervals=Intervals(
-            pass_rate=pass_rate.bounds,
-            compile_rate=compile_rate.bounds,
-            bad_edit_rate=bad_edits.bounds,
-            pass_at_k={k: estimate.bounds for k, estimate in pass_at_k.items()},
-            metrics={name: estimate.bounds for name, estimate in extra_metrics.items()},
-        ),
-        common_failure=failures.most_common(),
-        missing_modules={name: found.samples for name, found in most_first(symptoms.missing_modules)},
-        answered_by={name: found.samples for name, found in most_first(symptoms.models)},
-        judged_by=judged_by(problems.problems),
-        problems={
-            problem.id: ProblemCount(
-                n=tally.n, c=tally.passed, hash=problem.hash, compiled=tally.compiled, category=problem.category
-            )
-            for problem, tally in scored
-        },
-        run=run,
-    )
-    caveats = find_caveats(result, problems, symptoms)
-    return result.model_copy(update={"caveats": caveats, "warnings": tuple(map(str, caveats))})
+    return notes
 
 
 def _worst_case(tallies: Sequence[_Tally], wanted: int, samples_each: int | None) -> float | None:
@@ -215,21 +250,20 @@ def _worst_case(tallies: Sequence[_Tally], wanted: int, samples_each: int | None
     return sum(rates) / len(rates) if rates else None
 
 
-def _official_rate(problems: Sequence[Problem], tallies: Mapping[str, _Tally]) -> SweBenchCount | None:
-    asked = [tallies[name] for name in instance_ids(problems)]
+def _official_rate(asked: Sequence[_Tally]) -> SweBenchCount | None:
     resolved = sum(tally.first_passed for tally in asked)
     return SweBenchCount(asked=len(asked), resolved=resolved, official_rate=resolved / len(asked)) if asked else None
 
 
-def judged_by(problems: Sequence[Problem]) -> str:
+def _judged_by(problems: Sequence[ProblemFacts]) -> str:
     """What the verdicts are based on: "tests", "compile" (compiling alone) or "mixed"."""
-    compile_only = sum(problem.test_style is TestStyle.COMPILE for problem in problems)
+    compile_only = sum(not problem.has_tests for problem in problems)
     if compile_only == 0:
         return "tests"
     return "compile" if compile_only == len(problems) else "mixed"
 
 
-def _by_category(scored: Sequence[tuple[Problem, _Tally]]) -> dict[str, CategoryCount]:
+def _by_category(scored: Sequence[tuple[ProblemFacts, _Tally]]) -> dict[str, CategoryCount]:
     groups: dict[str, list[_Tally]] = {}
     for problem, tally in scored:
         groups.setdefault(UNCATEGORIZED if problem.category is None else problem.category, []).append(tally)

@@ -128,7 +128,7 @@ class _Round:
             samples=self.judged.total(),
             passed=self.passed.total(),
             unscored=outcomes[Outcome.JUDGE_ERROR],
-            missing=wanted - outcomes.total(),
+            missing=max(0, wanted - outcomes.total()),  # a running run may be ahead of the counts of its first try
             outcomes={outcome.value: outcomes[outcome] for outcome in Outcome if outcomes[outcome]},
             prompt_tokens=tokens.prompt,
             completion_tokens=tokens.completion,

@@ -20,7 +20,7 @@ from halo_forge.runs.identity import add_sandbox
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import Judging, judge_all, measure_hardware, measured_sessions, open_judging
 from halo_forge.runs.outputs import Outputs, refuse_inputs
-from halo_forge.runs.publish import HOW_TO_RESUME, deliver, publish
+from halo_forge.runs.publish import HOW_TO_RESUME, deliver, mark_unfinished, publish
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunStore, Scope
@@ -47,6 +47,9 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
         with source.open_store(settings, judging, counts.resumed) as store:
             settings["sandbox"] = add_sandbox(store, judging.sandbox.tier.value, listener)
             is_whole = _is_whole_run(store, source.scope, listener)
+            if counts.already_judged < counts.total or spec.most_tries > 1:
+                run = {**judging.settings(settings, spec.ks), "model": source.description(store)}
+                mark_unfinished(store, judging.problems, run, source.total, spec)
             measuring = measure_hardware(store, enabled=spec.hardware_metrics and counts.already_judged < counts.total)
             try:
                 with measuring, source.work(store, judging, counts) as work:

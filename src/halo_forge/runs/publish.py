@@ -1,4 +1,4 @@
-"""The last steps of a run: write its result, tell the listener, log to trackers and write the HTML report.
+"""Publishes a run: marks it as unfinished, writes its result, logs to trackers and writes the HTML report.
 
 A failure of a tracker (``--track``) does not affect the result.
 """
@@ -19,9 +19,12 @@ from halo_forge.problems import ProblemSet
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.result import Result
 from halo_forge.results.swe_bench import instance_ids, official_files, official_folder
+from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.outputs import Outputs, write_file
+from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import atomic_write
+from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.tries import read_tries
 from halo_forge.tracking.base import TrackerRecord
 from halo_forge.tracking.logged import LoggedRecords
@@ -34,6 +37,15 @@ if TYPE_CHECKING:
 HOW_TO_RESUME = "run the same command, without --fresh, to resume"
 _RETRY_ADVICE = "the result is kept; run the same command again to log it"
 _MAX_REASONS = 3  # the maximum number of reasons shown for samples that were not judged
+
+
+def mark_unfinished(store: RunStore, problems: ProblemSet, run: JSONObject, wanted: int, spec: RunSpec) -> None:
+    """Store what `benchmark report` needs to show the run before it has a result."""
+    if not store.files.result.exists():  # otherwise the stored problems are those of that result, until it is replaced
+        store.write_problems(map(to_stored, problems.problems))
+    facts = tuple(map(ProblemFacts.of, problems.problems))
+    metrics = tuple(metric.name for metric in parse_metrics(spec.metrics))
+    store.write_pending(PendingResult(without_home(run), facts, wanted, spec.ks, metrics, spec.prices))
 
 
 def deliver(
@@ -54,7 +66,8 @@ def deliver(
         go_on: what the user can do about samples that are missing or not judged.
     """
     written, path = without_home(result.model_dump(mode="json")), store.files.result
-    store.write_problems(to_stored(problem) for problem in problems.problems)
+    if not store.has_written_problems:
+        store.write_problems(map(to_stored, problems.problems))
     store.write_result(written)
     if not result.unscored and not result.missing:
         store.finish()

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import errno
 import os
+import struct
+import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, fields
@@ -24,10 +26,12 @@ _OWN_SUFFIXES = (
     ".hardware.jsonl",
     ".problems.jsonl",
     ".steps.jsonl",
+    ".pending.jsonl",
 )
 _READ_ONLY = (errno.EACCES, errno.EPERM, errno.EROFS)
 _FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 _BLOCK = 1 << 20
+_WHOLE_FILE = struct.Struct("h30x")  # `struct flock`: the type of the lock, then zeros for its range and its process
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +46,7 @@ class RunFiles:
     hardware: Path
     problems: Path
     steps: Path
+    pending: Path
 
     @classmethod
     def of(cls, output: Path) -> RunFiles:
@@ -119,6 +124,7 @@ def lock(path: Path) -> int:
             fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
             with suppress(FileNotFoundError):
                 if os.path.samestat(os.fstat(fd), path.stat()):
+                    _show_lock(fd, fcntl.F_RDLCK)
                     return fd
         except BlockingIOError:
             os.close(fd)
@@ -136,9 +142,39 @@ def unlock(fd: int) -> None:
     import fcntl
 
     try:
+        _show_lock(fd, fcntl.F_UNLCK)
         fcntl.flock(fd, fcntl.LOCK_UN)
     finally:
         os.close(fd)
+
+
+def _show_lock(fd: int, kind: int) -> None:
+    """Set or release a second lock, for `is_locked`. Unlike a ``flock``, it can be tested without being taken."""
+    import fcntl
+
+    if sys.platform == "linux":
+        with suppress(OSError):  # on NFS, the `flock` is such a lock already, and conflicts with this one
+            fcntl.fcntl(fd, fcntl.F_OFD_SETLK, _WHOLE_FILE.pack(kind))
+
+
+def is_locked(path: Path) -> bool:
+    """Whether a process holds the `lock` of `path`. Asking never keeps a run from starting."""
+    if sys.platform != "linux":  # runs need Linux, so these files are a copy
+        return False
+    import fcntl
+
+    try:
+        with path.open("rb") as file:
+            (kind,) = _WHOLE_FILE.unpack(fcntl.fcntl(file, fcntl.F_OFD_GETLK, _WHOLE_FILE.pack(fcntl.F_WRLCK)))
+            return kind != fcntl.F_UNLCK or _is_listed_as_locked(os.fstat(file.fileno()))
+    except OSError:
+        return False
+
+
+def _is_listed_as_locked(file: os.stat_result) -> bool:
+    """Find the ``flock`` of an earlier release. The kernel's list lacks those of other containers and machines."""
+    name = f" {os.major(file.st_dev):02x}:{os.minor(file.st_dev):02x}:{file.st_ino} "
+    return name in Path("/proc/locks").read_text()
 
 
 def atomic_write(path: Path, chunks: Iterable[bytes]) -> None:

@@ -74,6 +74,16 @@ class PhaseSpans:
     generation: dict[int, tuple[float, float]]
     judging: dict[int, tuple[float, float]]
 
+    def add(self, times: Times) -> None:
+        """Widen the spans so that they include the times of one sample."""
+        for phase, session, start, end in (
+            (self.generation, times.generation_session, times.generation_started_at, times.generated_at),
+            (self.judging, times.judging_session, times.judging_started_at, times.judged_at),
+        ):
+            if session is not None and start is not None and end is not None:
+                first, last = phase.get(session, (start, end))
+                phase[session] = (min(first, start), max(last, end))
+
     @property
     def generation_s(self) -> float | None:
         """Wall seconds, summed over sessions; ``None`` if no times are known or the clock was set back."""
@@ -185,14 +195,8 @@ def _decoder(model: type[GeneratedLine]) -> msgspec.json.Decoder[Any]:
 def phase_spans(times: Iterable[Times]) -> PhaseSpans:
     """The first start and the last end of each phase in each session. Memory use does not grow with the samples."""
     spans = PhaseSpans({}, {})
-    for t in times:
-        for phase, session, start, end in (
-            (spans.generation, t.generation_session, t.generation_started_at, t.generated_at),
-            (spans.judging, t.judging_session, t.judging_started_at, t.judged_at),
-        ):
-            if session is not None and start is not None and end is not None:
-                first, last = phase.get(session, (start, end))
-                phase[session] = (min(first, start), max(last, end))
+    for one in times:
+        spans.add(one)
     return spans
 
 

@@ -26,6 +26,7 @@ from halo_forge.store.lines import (
     encode_line,
     read_samples_file,
 )
+from halo_forge.store.pending import PendingResult
 from halo_forge.store.refused import reopen_refused
 from halo_forge.store.resume import OnVerdict, StoredProgress, rename_waiting, requeue_judged, resume
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
@@ -49,6 +50,7 @@ class RunStore:
         files: the run's paths.
         identity: the identity as stored on disk.
         session: number of this session: one above the highest session that left a sample.
+        has_written_problems: whether this session has called `write_problems`.
     """
 
     def __init__(self, files: RunFiles, lock: int, identity: JSONObject, progress: StoredProgress) -> None:
@@ -56,6 +58,7 @@ class RunStore:
         self.files = files
         self.identity = identity
         self.session = progress.session
+        self.has_written_problems = False
         self._lock = lock
         self._judged = progress.judged
         self._waiting = progress.waiting
@@ -259,12 +262,20 @@ class RunStore:
         """Write the run's problems atomically, for readers of its samples. An existing file is replaced."""
         with self._writing():
             disk.atomic_write(self.files.problems, map(encode_line, problems))
+            self.has_written_problems = True
+
+    def write_pending(self, pending: PendingResult) -> None:
+        """Mark the run as unfinished until `write_result`, and say what its result will cover."""
+        with self._writing():
+            disk.atomic_write(self.files.pending, [pending.encode()])
 
     def write_result(self, result: JSONObject) -> None:
         """Write the result file atomically. An existing result of this run is replaced."""
         content = encode_document(result)
         with self._writing():
             disk.atomic_write(self.files.result, [content])
+            if self.files.pending.exists():
+                disk.remove(self.files.pending)
 
     def finish(self) -> None:
         """Sync everything to the disk. If no sample waits for a verdict, delete ``x.generated.jsonl``."""
@@ -317,7 +328,7 @@ def _claim(
             # The identity stays in place until it is replaced, so that samples never lie beside another run's identity.
             # The list of trackers goes first, so that no tracker ever receives another run's samples.
             texts = [files.tries, files.samples, files.generated, files.steps]
-            disk.back_up(files, [files.trackers, *texts, files.hardware, files.result, files.problems])
+            disk.back_up(files, [files.trackers, *texts, files.hardware, files.result, files.problems, files.pending])
             known = identity
         elif files.tries.exists() and not (files.samples.exists() or files.generated.exists()):
             disk.back_up(files, [files.tries])  # the first tries that they continue were deleted

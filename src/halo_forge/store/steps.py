@@ -20,7 +20,9 @@ from halo_forge.types import Problem, SampleKey
 
 
 @dataclass(frozen=True, slots=True)
-class _StepLine:
+class StepLine:
+    """A line of the file: the step `number`, from 0, of an episode."""
+
     problem_id: str
     index: int
     problem_hash: str
@@ -28,8 +30,9 @@ class _StepLine:
     step: Step
 
 
-def _decode(raw: bytes) -> _StepLine:
-    return msgspec.json.decode(raw, type=_StepLine)  # its errors are `ValueError`s
+def decode_step(raw: bytes) -> StepLine:
+    """The content of a line. Raises `ValueError` if it is damaged."""
+    return msgspec.json.decode(raw, type=StepLine)
 
 
 class StepLog:
@@ -42,9 +45,9 @@ class StepLog:
         self._appender = disk.Appender(path)
         self._lock = threading.Lock()
         self._is_closed = False
-        disk.repair_tail(path, _decode)
+        disk.repair_tail(path, decode_step)
         self._earlier: dict[tuple[SampleKey, str], list[Step]] = {}
-        for _, line in decode_lines(path, _decode):
+        for _, line in decode_lines(path, decode_step):
             if line is not None and not is_finished(key := (line.problem_id, line.index)):
                 steps = self._earlier.setdefault((key, line.problem_hash), [])
                 if line.number <= len(steps):  # the steps after a damaged line are of no use
@@ -56,14 +59,14 @@ class StepLog:
 
     def add(self, problem: Problem, index: int, number: int, step: Step) -> None:
         """Store the step `number`, from 0, of an episode."""
-        self._append(_StepLine(problem.id, index, problem.hash, number, step))
+        self._append(StepLine(problem.id, index, problem.hash, number, step))
 
     def restore(self, key: SampleKey, problem_hash: str, steps: Iterable[Step]) -> None:
         """Store the steps of an episode that had ended, so that the next session continues it."""
         for number, step in enumerate(steps):
-            self._append(_StepLine(*key, problem_hash, number, step))
+            self._append(StepLine(*key, problem_hash, number, step))
 
-    def _append(self, stored: _StepLine) -> None:
+    def _append(self, stored: StepLine) -> None:
         line = encode_line(asdict(stored))
         with self._lock:
             if not self._is_closed:  # a cancelled episode may outlive the run
@@ -74,7 +77,7 @@ class StepLog:
         with self._lock:
             self._is_closed = True
             self._appender.close()
-        lines = decode_lines(self._path, _decode)
+        lines = decode_lines(self._path, decode_step)
         kept = [raw for raw, line in lines if line is not None and not self._is_finished((line.problem_id, line.index))]
         if kept:
             disk.atomic_write(self._path, kept)

@@ -1,0 +1,172 @@
+"""Reads a running or stopped run as a result that is marked as unfinished. It takes no lock, and writes nothing.
+
+The samples that finish first are not typical: short episodes end before long ones. So the rates of such a result have
+no intervals, and its first caveat says where the final rate can lie. Comparisons give no verdict on it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from halo_forge.errors import ResultFileError, StoreError, quote_path
+from halo_forge.metrics import Metric
+from halo_forge.problems.base import ProblemSet
+from halo_forge.result import Intervals, Result, RunState, Unfinished
+from halo_forge.results.caveats import unfinished_caveats
+from halo_forge.results.summary import Summary
+from halo_forge.results.tries import tries_of, with_tries
+from halo_forge.store import JudgedSample, RunFiles, Scope
+from halo_forge.store.files import is_locked
+from halo_forge.store.following import StoreFollower
+from halo_forge.store.identity import read_identity
+from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
+from halo_forge.types import JSONObject, Problem
+
+
+@dataclass(frozen=True, slots=True)
+class Restart:
+    """The run's files were rewritten. Forget the samples so far: those that still count come again."""
+
+
+def files_of_run(path: str | Path) -> RunFiles | None:
+    """The files of the run that `path` is the result, the samples or the settings of; ``None`` if there is no run."""
+    name = os.fspath(path)
+    for suffix in (".samples.jsonl", ".run.json"):
+        if name.endswith(suffix):
+            stem = name.removesuffix(suffix)
+            name = stem if os.path.isfile(stem) else f"{stem}.json"  # --output takes a name without .json too
+    try:
+        files = RunFiles.of(Path(name))
+        return files if files.run.is_file() and files.run.stat().st_size else None
+    except (StoreError, OSError, ValueError):
+        return None
+
+
+def state_of(files: RunFiles) -> RunState | None:
+    """Whether an unfinished run is running or stopped; ``None`` if its last session has written its result."""
+    is_running = is_locked(files.run)  # first, because a run that ends writes its result before it unlocks
+    if files.result.exists() and not files.pending.exists():
+        return None
+    return RunState.RUNNING if is_running else RunState.STOPPED
+
+
+def read_unfinished(files: RunFiles) -> Result:
+    """The result so far of the run in `files`. To ask more than once, keep a `RunWatch`."""
+    watch = RunWatch(files)
+    watch.update()
+    return watch.result()
+
+
+class RunWatch:
+    """Follows one run. After the first call, `news` and `update` read only what was added. Not thread-safe.
+
+    Attributes:
+        store: where the run's samples are, and which episodes are being played. A `Restart` replaces it.
+        state: see `state_of`, as of the last update. If it is ``None``, load the result file instead of calling
+            `result`. `store` works for a finished run too.
+
+    Raises:
+        ResultFileError: from any method, if the run's files cannot be read.
+    """
+
+    store: StoreFollower
+
+    def __init__(self, files: RunFiles) -> None:
+        self.files = files
+        self.state: RunState | None = None
+        with self._reading():
+            self._start()
+
+    def _start(self) -> None:
+        self._stamp = self._stamp_of_request()
+        self._pending = read_pending(self.files.pending) or _from_identity(read_identity(self.files) or {})
+        self._problems = {facts.id: _outline(facts) for facts in self._pending.problems}
+        self._summary = Summary(self._pending.problems)
+        scope = Scope(self._problems, self._pending.run.get("samples"))
+        self.store = StoreFollower(self.files, scope.has)
+
+    def _stamp_of_request(self) -> tuple[int, int] | None:
+        """Changes when a new session starts, which may ask for other samples."""
+        try:
+            found = self.files.pending.stat()
+        except FileNotFoundError:
+            return None
+        return found.st_ino, found.st_mtime_ns
+
+    def news(self) -> Iterator[Restart | JudgedSample]:
+        """Yield each sample that was judged since the last call. `store.judged` has its offset."""
+        with self._reading():
+            self.state = state_of(self.files)
+            is_new_session = self._stamp_of_request() not in (None, self._stamp)
+            if is_new_session or self.store.is_outdated():
+                self._start()
+                yield Restart()
+            for one in self.store.news():
+                self._summary.add(self._problems[one.sample.problem_id], one)
+                yield one
+
+    def update(self) -> None:
+        """Read what is new, for a caller that does not need each sample."""
+        for _ in self.news():
+            pass
+
+    def result(self) -> Result:
+        """The result as of the last update, with `Result.unfinished`. Only a run with tries reads files for it."""
+        pending = self._pending
+        progress = Unfinished(
+            state=self.state or RunState.STOPPED,
+            judged=len(self.store.judged),
+            wanted=pending.wanted,
+            waiting=len(self.store.waiting),
+            playing=len(self.store.playing),
+        )
+        wanted = max(progress.judged, pending.wanted or 0)
+        metrics = [Metric.parse(name) for name in pending.metrics]
+        result = self._summary.result(pending.ks, pending.run, wanted, metrics=metrics, prices=pending.prices)
+        if result.most_tries > 1 and self.files.tries.exists():
+            problems = ProblemSet("", "", tuple(self._problems.values()))
+            with self._reading():
+                result = with_tries(result, problems, tries_of(result, self.files), pending.prices)
+        path = self.files.result
+        marked = {"unfinished": progress, "intervals": Intervals(), "path": str(path), "name": path.stem}
+        result = result.model_copy(update=marked)
+        caveats = unfinished_caveats(result, self._summary.symptoms)
+        return result.model_copy(update={"caveats": caveats, "warnings": tuple(map(str, caveats))})
+
+    @contextlib.contextmanager
+    def _reading(self) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            path = quote_path(str(error.filename or self.files.result))
+            raise ResultFileError(f"{path}: cannot be read: {error.strerror}") from None
+        except StoreError:
+            raise ResultFileError(f"{quote_path(str(self.files.run))} is damaged, so its run cannot be read") from None
+
+
+def _outline(facts: ProblemFacts) -> Problem:
+    """A problem without its prompt and tests, which is enough to find the symptoms in its samples."""
+    return Problem(facts.id, "", facts.language, entry_point=facts.entry_point, any_language=facts.any_language)
+
+
+def _from_identity(identity: JSONObject) -> PendingResult:
+    """What the stored settings say about a run without ``x.pending.jsonl``. They do not say how many samples it has."""
+    problems = _object(identity.get("problems"))
+    samples_file = _object(identity.get("samples_file"))
+    hashes = _object(problems.get("hashes"))
+    run = {
+        **identity,
+        "model": _object(identity.get("model")) or {"name": samples_file.get("name")},
+        "problems": {"name": problems.get("name")},
+    }
+    facts = tuple(ProblemFacts(name, str(digest)) for name, digest in hashes.items())
+    wanted = samples_file.get("samples")
+    return PendingResult(run, facts, wanted if type(wanted) is int else None)
+
+
+def _object(value: object) -> JSONObject:
+    return value if isinstance(value, dict) else {}

@@ -1,0 +1,220 @@
+"""Follows the files of a run that another process may be writing. It takes no lock, and writes nothing.
+
+Each line is read once. Texts stay on disk: memory holds byte offsets, from which single samples are read when they are
+wanted. A line without its newline is left for the next time, and damaged lines are skipped.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+
+from halo_forge.episode import EpisodeProgress, Step
+from halo_forge.store.files import RunFiles
+from halo_forge.store.lines import JudgedSample, decode_generated, decode_judged
+from halo_forge.store.steps import decode_step
+from halo_forge.types import Sample, SampleKey
+
+T = TypeVar("T")
+
+_BUFFER_BYTES = 1 << 18
+_CHECKED_BYTES = 256
+
+
+class Tail:
+    """The complete lines that are appended to one file. A missing file has none."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._offset = 0
+        self._inode: int | None = None
+        self._end = b""  # of what was read
+
+    def was_replaced(self) -> bool:
+        """Whether the lines that were read are no longer the start of the file."""
+        if not self._offset:
+            return False
+        try:
+            with self._path.open("rb", buffering=0) as file:
+                return not self._continues(file.fileno())
+        except FileNotFoundError:
+            return True
+
+    def new_lines(self) -> Iterator[tuple[int, bytes]]:
+        """The lines that were not yet read, each with its offset; none if the file `was_replaced`."""
+        try:
+            file = self._path.open("rb", _BUFFER_BYTES)
+        except FileNotFoundError:
+            return
+        with file:
+            if self._offset and not self._continues(file.fileno()):
+                return
+            self._inode = os.fstat(file.fileno()).st_ino
+            file.seek(self._offset)
+            for raw in file:
+                if not raw.endswith(b"\n"):
+                    return
+                start = self._offset
+                self._offset += len(raw)
+                self._end = raw[-_CHECKED_BYTES:]
+                yield start, raw
+
+    def _continues(self, fd: int) -> bool:
+        if os.fstat(fd).st_ino != self._inode:
+            return False
+        # File systems give the number of a deleted inode to the next file, so the content has to match too.
+        os.lseek(fd, self._offset - len(self._end), os.SEEK_SET)
+        is_same = os.read(fd, len(self._end)) == self._end
+        os.lseek(fd, 0, os.SEEK_SET)  # where the buffered reader takes it to be
+        return is_same
+
+
+def line_at(path: Path, offset: int, decode: Callable[[bytes], T]) -> T | None:
+    """The decoded line that starts at `offset`; ``None`` if there is no such line any more."""
+    try:
+        with path.open("rb") as file:
+            file.seek(offset)
+            return decode(file.readline())
+    except (FileNotFoundError, ValueError):
+        return None
+
+
+class _Head(msgspec.Struct):
+    """The keys that say which sample a line belongs to. Skipping the others is much faster than decoding them."""
+
+    problem_id: str
+    index: int
+    error: str | None = None
+
+
+def _key_of(raw: bytes) -> SampleKey | None:
+    """The sample of a line; ``None`` if the line is damaged, or has a server's error in place of a text."""
+    try:
+        head = msgspec.json.decode(raw, type=_Head)
+    except ValueError:
+        return None
+    return (head.problem_id, head.index) if head.error is None else None
+
+
+@dataclass(slots=True)
+class _OpenEpisode:
+    """The offset of the latest line of each step, and the tokens of each step."""
+
+    offsets: list[int] = field(default_factory=list)
+    tokens: list[int] = field(default_factory=list)
+    last_command: str | None = None
+
+
+class StoreFollower:
+    """Knows where each sample of a run is stored. Not thread-safe.
+
+    A sample is in at most one of `judged`, `waiting` and `playing`. Resuming a run may rewrite its samples, which
+    invalidates all offsets: the follower then `is_outdated`, and the caller starts a new one.
+
+    Attributes:
+        judged: the offset of each sample in ``x.samples.jsonl``, in the order of judging.
+        waiting: the offset in ``x.generated.jsonl`` of each sample that waits for its verdict.
+    """
+
+    def __init__(self, files: RunFiles, covers: Callable[[SampleKey], bool] = lambda key: True) -> None:
+        """Follow the samples that `covers` accepts. Nothing is read before `news`."""
+        self.judged: dict[SampleKey, int] = {}
+        self.waiting: dict[SampleKey, int] = {}
+        self._files = files
+        self._covers = covers
+        self._episodes: dict[SampleKey, _OpenEpisode] = {}
+        self._samples = Tail(files.samples)
+        self._generated = Tail(files.generated)
+        self._steps = Tail(files.steps)
+
+    def is_outdated(self) -> bool:
+        """Whether samples that were read have been rewritten since."""
+        return self._samples.was_replaced()
+
+    def news(self) -> Iterator[JudgedSample]:
+        """Yield the samples that were judged since the last call, and then update `waiting` and `playing`."""
+        for offset, raw in self._samples.new_lines():
+            try:
+                one = decode_judged(raw)
+            except ValueError:
+                continue
+            key = one.sample.key
+            if key not in self.judged and self._covers(key):
+                self.judged[key] = offset
+                self.waiting.pop(key, None)
+                self._episodes.pop(key, None)
+                yield one
+        self._read_generated()
+        self._read_steps()
+
+    def _read_generated(self) -> None:
+        if self._generated.was_replaced():
+            self._generated = Tail(self._files.generated)
+            self.waiting.clear()
+            self._forget_steps()  # some were skipped because their sample was waiting
+        for offset, raw in self._generated.new_lines():
+            key = _key_of(raw)
+            if key is not None and self._is_open(key):
+                self.waiting[key] = offset
+                self._episodes.pop(key, None)
+
+    def _read_steps(self) -> None:
+        if self._steps.was_replaced():
+            self._forget_steps()
+        for offset, raw in self._steps.new_lines():
+            key = _key_of(raw)
+            if key is not None and self._is_open(key):
+                self._add_step(key, offset, raw)
+
+    def _forget_steps(self) -> None:
+        self._steps = Tail(self._files.steps)
+        self._episodes.clear()
+
+    def _is_open(self, key: SampleKey) -> bool:
+        return key not in self.judged and key not in self.waiting and self._covers(key)
+
+    def _add_step(self, key: SampleKey, offset: int, raw: bytes) -> None:
+        try:
+            line = decode_step(raw)
+        except ValueError:
+            return
+        episode = self._episodes.get(key, _OpenEpisode())
+        if line.number > len(episode.offsets):  # the steps after a damaged line are of no use
+            return
+        episode.offsets[line.number :] = [offset]
+        episode.tokens[line.number :] = [line.step.n_tokens or 0]
+        episode.last_command = line.step.last_command or episode.last_command
+        self._episodes[key] = episode
+
+    @property
+    def playing(self) -> dict[SampleKey, EpisodeProgress]:
+        """The episodes that have a step and no ending, in the order in which they started."""
+        return {
+            key: EpisodeProgress(*key, len(episode.offsets), sum(episode.tokens), episode.last_command)
+            for key, episode in self._episodes.items()
+        }
+
+    def judged_sample(self, key: SampleKey) -> JudgedSample | None:
+        """Read one sample of `judged`; ``None`` if it is not there, or no longer."""
+        one = line_at(self._files.samples, self.judged[key], decode_judged) if key in self.judged else None
+        return one if one is not None and one.sample.key == key else None
+
+    def waiting_sample(self, key: SampleKey) -> Sample | None:
+        """Read one sample of `waiting`; ``None`` if it is not there, or no longer."""
+        one = line_at(self._files.generated, self.waiting[key], decode_generated) if key in self.waiting else None
+        return one.sample if one is not None and one.sample.key == key else None
+
+    def steps(self, key: SampleKey) -> tuple[Step, ...]:
+        """Read the steps so far of an episode of `playing`. A call without an output has not ended yet."""
+        steps = []
+        for offset in self._episodes.get(key, _OpenEpisode()).offsets:
+            line = line_at(self._files.steps, offset, decode_step)
+            if line is None or (line.problem_id, line.index) != key:
+                break
+            steps.append(line.step)
+        return tuple(steps)

@@ -1,0 +1,78 @@
+"""Reads and writes ``x.pending.jsonl``, which says what the result of an unfinished run will cover.
+
+A session writes the file before it starts to work, and removes it when it has written the result. Only readers use it:
+resuming does not depend on it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+import msgspec
+
+from halo_forge.store.lines import decode_line, encode_line
+from halo_forge.types import JSONObject, Language, Prices, Problem, TestStyle
+
+
+@dataclass(frozen=True, slots=True)
+class ProblemFacts:
+    """What the counts of a result need to know about a problem. Fields with the same name are those of `Problem`.
+
+    Attributes:
+        has_tests: false if an answer only has to compile.
+        is_tree: whether an answer changes files, instead of being a program of its own.
+    """
+
+    id: str
+    hash: str
+    language: Language = Language.PYTHON
+    any_language: bool = True
+    category: str | None = None
+    entry_point: str | None = None
+    has_tests: bool = True
+    is_tree: bool = False
+
+    @classmethod
+    def of(cls, problem: Problem) -> ProblemFacts:
+        """The facts about `problem`."""
+        return cls(
+            id=problem.id,
+            hash=problem.hash,
+            language=problem.language,
+            any_language=problem.any_language,
+            category=problem.category,
+            entry_point=problem.entry_point,
+            has_tests=problem.test_style is not TestStyle.COMPILE,
+            is_tree=problem.work is not None,
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class PendingResult:
+    """The result that a session works on.
+
+    Attributes:
+        run: the result's ``run`` section.
+        wanted: the number of requested samples; ``None`` for a run of a release that did not store it.
+        metrics: the names of the metrics besides pass@k.
+    """
+
+    run: JSONObject
+    problems: tuple[ProblemFacts, ...]
+    wanted: int | None
+    ks: tuple[int, ...] = (1,)
+    metrics: tuple[str, ...] = ()
+    prices: Prices | None = None
+
+    def encode(self) -> bytes:
+        """The content of the file, which is one line."""
+        return encode_line(asdict(self))
+
+
+def read_pending(path: Path) -> PendingResult | None:
+    """The content of the file at `path`; ``None`` if it is missing or damaged."""
+    try:
+        return msgspec.convert(decode_line(path.read_bytes()), PendingResult)
+    except (FileNotFoundError, ValueError):
+        return None

@@ -1,0 +1,152 @@
+"""A running or stopped run is read as a result that never passes for a finished one."""
+
+from __future__ import annotations
+
+import fcntl
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from halo_forge.comparison import Comparison, GateOutcome, Rule, tabulate
+from halo_forge.episode import Call, EpisodeProgress, Step
+from halo_forge.errors import ResultFileError
+from halo_forge.report.html import evidences_of, to_html
+from halo_forge.result import Result, RunState, Unfinished
+from halo_forge.results import load_results
+from halo_forge.results.unfinished import Restart, RunWatch, read_unfinished, state_of
+from halo_forge.store import JudgedSample, RunFiles, RunStore
+from halo_forge.store.files import atomic_write
+from halo_forge.store.pending import PendingResult, ProblemFacts
+from halo_forge.store.steps import StepLog
+from halo_forge.types import Language, Outcome, Problem
+from support.storing import MADE, files_in, judge, judged_line, sample
+
+PROBLEMS = {name: Problem(name, "Do it.", Language.PYTHON, tests="assert f()") for name in "pqrs"}
+RUN = {"model": {"name": "m"}, "problems": {"name": "set", "languages": ["python"]}, "samples": 2}
+PENDING = PendingResult(RUN, tuple(map(ProblemFacts.of, PROBLEMS.values())), wanted=8)
+
+
+@pytest.fixture
+def store(tmp_path: Path) -> Iterator[RunStore]:
+    identity = {"model": {"name": "m"}, "problems": {"name": "set", "hashes": dict.fromkeys(PROBLEMS, "h")}}
+    with RunStore.open(tmp_path / "x.json", identity) as opened:
+        opened.write_pending(PENDING)
+        yield opened
+
+
+def keys(news: Iterator[Restart | JudgedSample]) -> list[object]:
+    return [one if isinstance(one, Restart) else one.sample.key for one in news]
+
+
+def test_the_result_says_how_far_the_run_is_and_nothing_is_written(store: RunStore, tmp_path: Path) -> None:
+    judge(store, sample(0, "p"))
+    judge(store, sample(0, "q"), Outcome.WRONG_ANSWER)
+    judge(store, sample(7, "q"))  # of an earlier session that asked for more
+    store.add_generated(sample(0, "r"), MADE)
+    before = files_in(tmp_path)
+    result = read_unfinished(store.files)
+    assert result.unfinished == Unfinished(state=RunState.RUNNING, judged=2, wanted=8, waiting=1)
+    assert (result.pass_at_k[1], result.rates["pass@1"].low, result.missing) == (0.5, None, 6)
+    assert [caveat.kind for caveat in result.caveats] == ["unfinished"]
+    assert "between 12.5% and 87.5%" in result.warnings[0]
+    assert files_in(tmp_path) == before
+
+
+def test_a_run_is_running_then_stopped_then_finished(store: RunStore) -> None:
+    assert state_of(store.files) is RunState.RUNNING
+    store.close()
+    assert state_of(store.files) is RunState.STOPPED
+    with store.files.run.open() as file:  # the only lock of earlier releases
+        fcntl.flock(file, fcntl.LOCK_EX)
+        assert state_of(store.files) is RunState.RUNNING
+    with RunStore.open(store.files.result, store.identity) as again:
+        again.write_result({})
+        assert state_of(store.files) is None
+
+
+def test_each_sample_is_news_once_and_half_a_line_waits(store: RunStore) -> None:
+    watch = RunWatch(store.files)
+    assert keys(watch.news()) == []
+    line = judged_line(1)
+    with store.files.samples.open("ab", buffering=0) as file:
+        file.write(judged_line(0) + b"damaged\n" + line[:40])
+        assert keys(watch.news()) == [("p", 0)]
+        file.write(line[40:])
+    assert keys(watch.news()) == [("p", 1)]
+    assert keys(watch.news()) == []
+    found = watch.store.judged_sample(("p", 1))
+    assert found is not None
+    assert (found.sample.key, watch.result().samples.total) == (("p", 1), 2)
+
+
+@pytest.mark.parametrize("in_place", [False, True])
+def test_rewritten_samples_restart_the_watch(store: RunStore, in_place: bool) -> None:
+    store.files.samples.write_bytes(judged_line(0))
+    watch = RunWatch(store.files)
+    watch.update()
+    rewritten = judged_line(1, "longer " * 9, Outcome.WRONG_ANSWER)
+    if in_place:  # as if the new file had got the old one's inode
+        store.files.samples.write_bytes(rewritten)
+    else:
+        atomic_write(store.files.samples, [rewritten])
+    assert watch.store.judged_sample(("p", 0)) is None
+    assert keys(watch.news()) == [Restart(), ("p", 1)]
+    assert watch.result().outcomes == {"wrong_answer": 1}
+
+
+def test_an_episode_is_playing_then_waiting_then_judged(store: RunStore) -> None:
+    watch = RunWatch(store.files)
+    steps = (Step("", (Call("a", "ls", "out", 0),), n_tokens=5), Step("", (Call("b", "make"),), n_tokens=6))
+    with closing(StepLog(store.files.steps, store.has_answer)) as log:
+        log.add(PROBLEMS["p"], 0, 0, Step("", (Call("a", "ls"),), n_tokens=5))
+        log.restore(("p", 0), PROBLEMS["p"].hash, steps)
+        watch.update()
+        assert list(watch.store.playing.values()) == [EpisodeProgress("p", 0, 2, 11, "make")]
+        assert watch.store.steps(("p", 0)) == steps
+        store.add_generated(sample(0), MADE)
+        watch.update()
+        assert (watch.store.playing, watch.store.waiting_sample(("p", 0))) == ({}, sample(0))
+    judge(store, sample(0))
+    watch.update()
+    assert (watch.store.playing, watch.store.waiting, list(watch.store.judged)) == ({}, {}, [("p", 0)])
+
+
+def test_a_stopped_run_of_an_earlier_release_has_no_total(store: RunStore) -> None:
+    judge(store, sample(0))
+    store.close()
+    store.files.pending.unlink()
+    assert str(read_unfinished(store.files).unfinished) == "stopped, 1 judged"
+
+
+@pytest.mark.parametrize("name", ["x.json", "x.samples.jsonl", "saved.json"])
+def test_only_a_caller_that_asks_for_it_gets_an_unfinished_run(store: RunStore, tmp_path: Path, name: str) -> None:
+    judge(store, sample(0))
+    (tmp_path / "saved.json").write_text(read_unfinished(store.files).model_dump_json())
+    with pytest.raises(ResultFileError, match=r"is unfinished \(running, 1 of 8 judged\)"):
+        load_results([tmp_path / name])
+    (result,) = load_results([tmp_path / name], unfinished=True).results
+    assert result.unfinished is not None
+
+
+@pytest.mark.parametrize("judged", [0, 4])
+def test_a_comparison_gives_no_verdict_on_it(store: RunStore, tmp_path: Path, judged: int) -> None:
+    for name in list(PROBLEMS)[:judged]:
+        judge(store, sample(0, name))
+    counts = {name: {"n": 1, "c": 0} for name in PROBLEMS}
+    finished = Result.model_validate({"pass_at_k": {1: 0.0}, "problems": counts, "path": "y.json"})
+    (running,) = load_results([tmp_path], unfinished=True).results
+    comparison = tabulate([finished, running], force=True, rule=Rule.of("no-worse", 99))
+    assert isinstance(comparison, Comparison)
+    assert comparison.gate is not None
+    assert (comparison.gate.outcome, comparison.pairs[0].difference) == (GateOutcome.UNDECIDED, None)
+    assert comparison.headline.startswith("No verdict while a run is unfinished")
+    for shown in (comparison, tabulate([running])):
+        assert b"UNFINISHED (running" in to_html(shown, evidences_of(shown))
+
+
+def test_a_file_that_cannot_be_read_is_named(tmp_path: Path) -> None:
+    (tmp_path / "x.run.json").write_text("[")
+    with pytest.raises(ResultFileError, match=r"x\.run\.json is damaged"):
+        read_unfinished(RunFiles.of(tmp_path / "x.json"))
