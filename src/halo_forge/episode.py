@@ -147,6 +147,7 @@ class Episode:
         system, task: the system message and the first user message.
         ending: ``None`` if a failure of the server or the sandbox interrupted the episode.
         left_out: lines for the verdict, which name the changed files that do not count, and say why.
+        keeps_echo: whether the steps still have their `Step.echo`.
     """
 
     format: AgentFormat
@@ -155,3 +156,10 @@ class Episode:
     steps: tuple[Step, ...] = ()
     ending: Ending | None = None
     left_out: tuple[str, ...] = ()
+    keeps_echo: bool = False
+
+    @property
+    def can_continue(self) -> bool:
+        """Whether the steps have all that the next request needs. In the format ``text``, only errors have an echo."""
+        needs_echo = self.format is AgentFormat.TOOLS or any(step.format_error is not None for step in self.steps)
+        return self.keeps_echo or not needs_echo

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from halo_forge.episode import Ending, EpisodeProgress
 from halo_forge.plan import DryRun
 from halo_forge.types import Estimate, Outcome
 
@@ -83,6 +84,8 @@ class Progress:
         is_busy: whether judging waits for other work on the machine.
         try_number: the current try. In a later try, all counts cover only the samples that get that try.
         steps: the replies that an agent has got in this session.
+        playing: the episodes that are being played, in the order in which they started.
+        endings: how the episodes so far ended, with their counts, including those of earlier sessions.
     """
 
     total: int
@@ -95,6 +98,8 @@ class Progress:
     is_busy: bool
     try_number: int = 1
     steps: int = 0
+    playing: tuple[EpisodeProgress, ...] = ()
+    endings: tuple[tuple[Ending, int], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,9 +20,11 @@ from pydantic_core import PydanticCustomError
 
 from halo_forge._util.privacy import without_home
 from halo_forge._util.text_fields import Label
+from halo_forge.episode import Ending
 from halo_forge.types import Caveat, Estimate, Feedback, JSONObject, Prices
 
 MAX_TRIES = 20
+NAMES_LIMIT = "prompt_names_step_limit"  # a key of a run's settings, present only if true
 _MAX = 10**15  # a larger number is a mistake and would break the arithmetic
 _MAX_PROBLEMS = 10_000_000
 _MAX_K_DIGITS = 9  # digits
@@ -193,6 +195,8 @@ class AgentCount(_ResultModel):
     """replies that reached the token limit"""
     withheld_replies: Count = 0
     """format errors for which the server sent no reply; the tokens and the cost do not include them"""
+    continuable: Count = 0
+    """episodes that ended at the step limit, and have all that a higher limit needs to continue them"""
     max_context: Count | None = None
     """tokens of the longest conversation"""
     endings: dict[str, EndingCount] = {}
@@ -463,6 +467,14 @@ class Result(_ResultModel):
         tokens = {"prompt_tokens": self.tokens.prompt, "completion_tokens": self.tokens.completion}
         first = LaterTry.model_validate({"samples": self.samples.total, "passed": self.samples.passed, **tokens})
         return {1: first, **self.later_tries}
+
+    @property
+    def can_continue(self) -> bool:
+        """Whether episodes ended at the step limit, and the same run accepts a higher one."""
+        at_limit = None if self.agent is None else self.agent.endings.get(Ending.STEP_LIMIT)
+        if self.agent is None or at_limit is None:
+            return False
+        return self.agent.continuable == at_limit.episodes and not self.setting(NAMES_LIMIT)
 
     @property
     def all_missing(self) -> int:

@@ -15,12 +15,13 @@ import os
 import re
 import zlib
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from typing import Any, Protocol
 
 from pydantic_core import from_json
 
 from halo_forge._util import spreadsheets, tables
+from halo_forge._util.json_errors import json_fault, trailing_comma
 from halo_forge._util.records import Item as Item
 from halo_forge._util.records import Record as Record  # re-exported, because every reader needs these too
 from halo_forge._util.records import Source as Source
@@ -188,12 +189,10 @@ def read_items(
         yield from _list_items(first, stream, source)
         return
     if allows_spread and first.strip() == b"{":
-        text = first.decode() + read_text(stream, source)
-        with suppress(source.error):
-            value, odd = _parse(text, source, None)
-            yield Record(1, value, odd_numbers=odd)
-            return
-        lines = _lines(io.BytesIO(), source)  # the first line then gets the usual message
+        blank_lines = "\n" * (len(head) - 1)  # so that an error names the right line
+        value, odd = _parse(blank_lines + first.decode() + read_text(stream, source), source, None)
+        yield Record(1, value, odd_numbers=odd)
+        return
     if not _OBJECT.match(first):
         head += itertools.islice(lines, spreadsheets.MAX_TITLE_ROWS)
         if _CSV_EXTENSION.search(source.name) or spreadsheets.has_header([raw for _, raw in head], source):
@@ -270,7 +269,7 @@ def _decode(raw: bytes, source: Source, number: int | None) -> str:
 def _parse(text: str, source: Source, number: int | None) -> tuple[Any, bool]:
     """Parse JSON text, and return its value and whether that contains NaN or Infinity.
 
-    `number` is the line number for error messages. If it is ``None``, `text` is a whole file with one JSON list.
+    `number` is the line number for error messages. If it is ``None``, `text` is a whole file with one JSON value.
     """
     try:
         return from_json(text, allow_inf_nan=False), False  # several times as fast as json.loads
@@ -284,14 +283,17 @@ def _parse(text: str, source: Source, number: int | None) -> tuple[Any, bool]:
     try:
         return json.loads(text, parse_constant=constant), bool(odd)
     except json.JSONDecodeError as fault:
-        reason = f"not JSON: {fault.msg.removesuffix(' at')} at"
-        if number is None:
-            where = f"line {fault.lineno}, column {fault.colno}"
-            message = f"{reason} {where}; it begins with '[', so it has to be one JSON list"
+        reason = f"not JSON: {json_fault(fault, with_line=number is None)}"
+        if trailing_comma(fault) is not None:
+            message = f"{reason}; remove it"
+        elif number is None and text.lstrip().startswith("["):
+            message = f"{reason}; it begins with '[', so it has to be one JSON list"
+        elif number is None:
+            message = SPREAD_OUT if fault.msg == "Extra data" else f"{reason}; correct it"
         elif text.strip() in ("{", "["):
             message = SPREAD_OUT
         else:
-            message = f"{reason} column {fault.colno}; each line has to be one whole JSON object"
+            message = f"{reason}; each line has to be one whole JSON object"
         raise source.bad(message, number) from None
     except RecursionError:
         raise source.bad("JSON that is nested too deeply; make it flatter", number) from None

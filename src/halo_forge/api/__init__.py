@@ -36,6 +36,7 @@ from halo_forge.models.function import ModelFunction
 from halo_forge.plan import DryRun
 from halo_forge.raft.result import TrainingResult
 from halo_forge.raft.spec import FullSettings, FullSpec, RaftSettings, RaftSpec, SftSettings, SftSpec
+from halo_forge.report.caveat_text import Severity, lines_of
 from halo_forge.report.notebook import open_display
 from halo_forge.result import Result
 from halo_forge.results.caveats import caveats_of
@@ -302,8 +303,8 @@ def _listening(again: str = _SAME_CALL) -> Iterator[Listener]:
                 case Note(text, alarming):
                     display(Note(_about_keywords(text).replace("run the same command", again), alarming))
                 case Finished(result):  # show the caveats now, because the caller may only print the score
-                    for caveat in caveats_of(result):
-                        listen(Note(f"WARNING: {caveat}", alarming=True))
+                    for line in lines_of(caveats_of(result)):
+                        listen(Note(str(line), alarming=line.severity is Severity.FAULT))
                     display(Note(f"result   {result.path}"))
                 case _:
                     display(event)

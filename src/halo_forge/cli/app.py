@@ -12,6 +12,7 @@ import sys
 from typing import Annotated, Any
 
 import typer
+from typer.core import TyperGroup
 
 from halo_forge import __version__
 from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USERS_MISTAKE
@@ -31,16 +32,35 @@ First steps:
   halo-forge doctor
 {benchmark.FIRST_RUN}"""
 
+HELP = """\
+How good is a language model at writing code? Measured with real compilers, in a sandbox, with error bars.
+
+The model gives single answers, as on HumanEval, or works as an agent in a shell, as on SWE-bench or your own
+repository. Start with benchmark run.
+"""
+_FIRST_COMMANDS = ("benchmark",)
+_LAST_COMMANDS = ("serve", "cache")
+
+
+class _MainCommands(TyperGroup):
+    """Lists the commands in the order in which people need them. Typer would list the groups last."""
+
+    def list_commands(self, ctx: Any) -> list[str]:
+        others = (name for name in self.commands if name not in (*_FIRST_COMMANDS, *_LAST_COMMANDS))
+        return [*_FIRST_COMMANDS, *others, *_LAST_COMMANDS]
+
+
 app = typer.Typer(
     name="halo-forge",
-    help="How good is a language model at writing code? Measured with real compilers, in a sandbox, with error bars.",
+    cls=_MainCommands,
+    help=HELP,
     no_args_is_help=True,
     pretty_exceptions_enable=False,
     rich_markup_mode=None,  # plain help: importing rich to draw boxes would take a third of the time
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog=FIRST_STEPS,
 )
-benchmarks = typer.Typer(no_args_is_help=True, help="Measure models.")
+benchmarks = typer.Typer(no_args_is_help=True, help="Measure models and agents; report and compare results.")
 sft = typer.Typer(no_args_is_help=True, help="Train on answers that you have.")
 raft = typer.Typer(no_args_is_help=True, help="Train on the model's own programs that a verifier accepted.")
 

@@ -8,22 +8,17 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from halo_forge._util.privacy import without_home
+from halo_forge.cli.printing import as_text, print_comparison
 from halo_forge.cli.reporting import files_of, write_reports
-from halo_forge.cli.terminal import err, note, out
+from halo_forge.cli.terminal import note
 from halo_forge.cli.verbs.benchmark import CompareOptions
-from halo_forge.comparison import Comparison, Leaderboard, Rule, gather, tabulate
+from halo_forge.comparison import Rule, gather, tabulate
 from halo_forge.errors import StoreError, UserError, quote_path
-from halo_forge.report import comparison_formats, comparison_terminal, leaderboard_formats, leaderboard_terminal
-from halo_forge.report.comparison_terminal import gate_texts
 from halo_forge.result import Result
 from halo_forge.results.result_file import is_comparison
 from halo_forge.runs.fields import ks_as_given, parse_metrics
 from halo_forge.runs.outputs import checked_folder, checked_page, file_or_in_folder, write_file
 from halo_forge.store.files import RunFiles
-from halo_forge.store.lines import encode_document
-
-_UNBOUNDED = 10_000  # columns
 
 
 def compare_results(options: CompareOptions) -> int:
@@ -43,7 +38,7 @@ def compare_results(options: CompareOptions) -> int:
         results, baseline=options.baseline, ks=ks, metrics=metrics, force=options.force, rule=rule, tries=options.tries
     )
     if output is not None:
-        write_file(output, _as_text(comparison, "json").encode())
+        write_file(output, as_text(comparison, "json").encode())
     try:
         print_comparison(comparison, "json" if options.output == "-" else options.format_)
     except BrokenPipeError:
@@ -73,36 +68,3 @@ def _checked_output(output: Path, results: Sequence[Result]) -> Path:
         if not isinstance(data, dict) or not is_comparison(data):
             raise StoreError(f"{output} exists and is not an earlier comparison; choose another --output")
     return output
-
-
-def _as_text(comparison: Comparison | Leaderboard, output_format: str) -> str:
-    formats = leaderboard_formats if isinstance(comparison, Leaderboard) else comparison_formats
-    written = getattr(formats, f"to_{output_format}")(comparison)
-    return without_home(written) if isinstance(written, str) else encode_document(written).decode()
-
-
-def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -> None:
-    """Print to standard output, as a table or in another format."""
-    console = out()
-    if output_format == "table":
-        console.print()
-        if not console.is_terminal:
-            console.width = _UNBOUNDED  # a pipe or a file has no width
-        if isinstance(comparison, Leaderboard):
-            shown = leaderboard_terminal.render(comparison, console)
-        else:
-            shown = comparison_terminal.render(comparison, console)
-        console.print(shown, soft_wrap=not console.is_terminal)
-        console.print()
-        return
-    console.file.write(_as_text(comparison, output_format))
-    console.file.flush()
-    if not console.is_terminal:  # the output went to a file, so the log would not say why the job failed
-        for outcome in gate_texts(comparison):
-            err().print(outcome, soft_wrap=True)
-    if output_format == "csv" and isinstance(comparison, Leaderboard):  # it has no place for them
-        for line in comparison.remarks:
-            note(f"note: {line}")
-    for line in comparison.forced:
-        err().print("forced: ", end="", style="bold red")
-        err().print(line, soft_wrap=True)

@@ -268,7 +268,12 @@ class AgentOptions(Options):
         str | None, path_option(metavar="FILE", help="Take prompts and limits from a YAML file of mini-swe-agent.")
     ] = None
     max_steps: Annotated[
-        int | None, Option(metavar="N", help="The most replies of the model in one episode.", show_default="100")
+        int | None,
+        Option(
+            metavar="N",
+            help="The most replies of the model in one episode. Raise it to continue a stored run's episodes.",
+            show_default="100",
+        ),
     ] = None
 
 

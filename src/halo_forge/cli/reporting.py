@@ -1,21 +1,27 @@
-"""Implements `benchmark report`: loads results, and writes their reports and figures."""
+"""Implements `benchmark report`: loads results, prints them, and writes their reports and figures."""
 
 from __future__ import annotations
 
 import itertools
 import json
 from collections.abc import Sequence
+from functools import cache, partial
 from pathlib import Path
 
-from halo_forge.cli.terminal import note
-from halo_forge.cli.verbs.benchmark import ReportOptions
+from halo_forge.cli.printing import print_comparison, print_problem, print_result
+from halo_forge.cli.terminal import note, out
+from halo_forge.cli.verbs.benchmark import OutputFormat, ReportOptions
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
 from halo_forge.errors import UserError, pluralise, quote_path
-from halo_forge.raft.page import files_of_run, write_raft_page
+from halo_forge.raft.page import files_of_run as files_of_raft_run
+from halo_forge.raft.page import write_raft_page
 from halo_forge.raft.plan import RunPaths
 from halo_forge.result import Result
 from halo_forge.results import load_results
+from halo_forge.results.find import with_names
+from halo_forge.results.inspecting import overview_of_unfinished
 from halo_forge.results.raft_run import is_summary
+from halo_forge.results.unfinished import files_of_run, state_of
 from halo_forge.runs.fields import ks_as_given
 from halo_forge.runs.outputs import check_writable, checked_folder, checked_page, safe_name, write_file
 from halo_forge.store import RunFiles
@@ -30,18 +36,47 @@ _MAX_SUMMARY_BYTES = 64 * 1024 * 1024  # bytes; a summary has a few numbers for 
 def report_results(options: ReportOptions) -> None:
     """Run `benchmark report`, on results or on the summary of a RAFT run."""
     if len(options.results) == 1 and (found := find_summary(options.results[0])) is not None:
-        others = {"--figures": options.figures, "--k": options.k, "--baseline": options.baseline}
-        report_raft(found, options.html, {**others, "--force": options.force, "--atif": options.atif})
+        others: dict[str, object] = {"--figures": options.figures, "--k": options.k, "--baseline": options.baseline}
+        others |= {"--force": options.force, "--atif": options.atif, "--show": options.show}
+        others |= {"--full": options.full, "--format": options.format_}
+        report_raft(found, options.html, others)
         return
-    if options.html is None and options.figures is None and options.atif is None:
-        raise UserError("nothing to write; give --html FILE, or --figures DIR, or for an agent --atif DIR")
-    results = load(options.results)
+    _check_options(options)
+    writes_files = any(path is not None for path in (options.html, options.figures, options.atif))
+    output_format = options.format_ or (None if writes_files or options.show is not None else OutputFormat.TABLE)
+    is_table_of_one = output_format is OutputFormat.TABLE and len(options.results) == 1
+    files = files_of_run(options.results[0]) if is_table_of_one else None
+    overview = None
+    if files is not None and state_of(files) is not None:
+        result, overview = overview_of_unfinished(files)
+        results = with_names([result])
+    else:
+        results = load(options.results)
     page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
     ks = None if options.k is None else ks_as_given(options.k)
+    compared = cache(partial(tabulate, results, baseline=options.baseline, ks=ks, force=options.force))
+    if options.show is not None:
+        print_problem(results, options.show, is_full=options.full)
+    elif output_format is OutputFormat.TABLE and _is_one_run(results) and ks is None and options.baseline is None:
+        print_result(results[0], overview)
+    elif output_format is not None:
+        print_comparison(compared(), output_format)
     if options.atif is not None:
         write_trajectories(results, Path(options.atif))
     if page is not None or folder is not None:
-        write_reports(tabulate(results, baseline=options.baseline, ks=ks, force=options.force), page, folder)
+        write_reports(compared(), page, folder)
+
+
+def _check_options(options: ReportOptions) -> None:
+    if options.full and options.show is None:
+        raise UserError("--full is for --show; add --show ID, or leave it out")
+    if options.show is not None and options.format_ not in (None, OutputFormat.TABLE):
+        raise UserError("--show prints text; leave --format out, or read the run's .samples.jsonl")
+
+
+def _is_one_run(results: Sequence[Result]) -> bool:
+    """Whether this is a single result that halo-forge made, and not a file with only some of the numbers."""
+    return len(results) == 1 and "verifier" in results[0].run and "outcomes" in results[0].model_fields_set
 
 
 def write_trajectories(results: Sequence[Result], folder: Path) -> None:
@@ -127,8 +162,11 @@ def report_raft(found: tuple[Path, JSONObject], html: str | None, refused: dict[
             results = quote_path(str(file.parent / "baseline.json"))
             raise UserError(f"{option}: not for a run of RAFT; leave it out, or name the run's results, {results} …")
     if html is None:
-        raise UserError("nothing to write; give --html FILE")
-    page = checked_page(html, [file, *files_of_run(RunPaths(file.parent))])
+        from halo_forge.report import raft_text
+
+        out().print(raft_text.render(summary))
+        return
+    page = checked_page(html, [file, *files_of_raft_run(RunPaths(file.parent))])
     assert page is not None
     write_raft_page(page, summary, file)
     note(f"report   {page}")

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import platform
 import re
-from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass
+from functools import partial
 from importlib.metadata import version
 
 from rich.text import Text
@@ -19,6 +20,7 @@ from halo_forge.cli.verbs.tools import DoctorOptions
 from halo_forge.dependencies import store
 from halo_forge.errors import EngineUnfit, SandboxError, ToolchainError, pip_install
 from halo_forge.judge.client import default_workers
+from halo_forge.languages import Language
 from halo_forge.models.built_in import MODELS, cached
 from halo_forge.models.registry import EXTRAS, missing_for
 from halo_forge.raft.phases import missing_packages
@@ -32,6 +34,7 @@ from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.registry import AUTO, CUSTOM, default_judges, verifier_names
 
 _VERSION = re.compile(r"\d+(?:\.\d+)+|\b\d+\b")
+_DOCTOR_WIDTH = len("engine transformers")
 _ADVICE_END = " or choose another --verifier"  # the end of an error message that makes no sense here
 
 
@@ -70,24 +73,36 @@ Finding = DoctorLine  # the released name
 
 
 def list_verifiers(_: Options) -> None:
-    """Print a table with a line for each verifier and language."""
-    table = plain_table("verifier", "language", "works", "tools")
-    with open_judge(JudgeConfig()) as opened:
-        for check in _check_verifiers(opened.context):
-            works = Text("yes", "green") if check.error is None else Text("no", "bold red")
-            tools = ", ".join(check.tools) if check.error is None else check.error
-            table.add_row(check.verifier, check.language, works, tools)
+    """Print a line for each verifier and language, as soon as it has been tried."""
+    widths = (max(map(len, verifier_names())), max(map(len, Language)), len("works"))
+    with open_judge(JudgeConfig()) as opened, ThreadPoolExecutor(default_workers()) as pool:
+        _print_row(widths, *(Text(title, "dim") for title in ("verifier", "language", "works", "tools")))
+        for checks in pool.map(partial(_check_verifier, context=opened.context), _own_verifiers()):
+            for check in checks:
+                tools = ", ".join(check.tools) if check.error is None else check.error
+                _print_row(widths, check.verifier, check.language, _yes_or_no(check.error is None), tools)
         judges = sorted(default_judges(opened.context).items())
-        table.add_row(CUSTOM, "any", "", "the problem's own 'command' (docs/reference/tests.md)")
-        table.add_row(AUTO, "", "", ", ".join(f"{language}: {judge}" for language, judge in judges))
+        _print_row(widths, CUSTOM, "any", "", "the problem's own 'command' (docs/reference/tests.md)")
+        _print_row(widths, AUTO, "", "", ", ".join(f"{language}: {judge}" for language, judge in judges))
+
+
+def _print_row(widths: Sequence[int], *cells: str | Text) -> None:
+    """Print one row of a table whose other rows are not known yet. The last column takes the remaining width."""
+    table = plain_table(*[""] * len(cells))
+    table.show_header = False
+    for column, width in zip(table.columns, widths, strict=False):
+        column.min_width, column.no_wrap = width, True
+    table.add_row(*cells)
     out().print(table)
 
 
-def _check_verifiers(context: JudgeContext) -> list[VerifierCheck]:
-    """Try every verifier except `AUTO` and `CUSTOM`, which delegate to other verifiers or to the user's commands."""
-    names = [name for name in verifier_names() if name not in (AUTO, CUSTOM)]
-    with ThreadPoolExecutor(default_workers()) as pool:
-        return [check for checks in pool.map(lambda name: _check_verifier(name, context), names) for check in checks]
+def _yes_or_no(works: bool) -> Text:
+    return Text("yes", "green") if works else Text("no", "yellow")
+
+
+def _own_verifiers() -> list[str]:
+    """Every verifier except `AUTO` and `CUSTOM`, which delegate to other verifiers or to the user's commands."""
+    return [name for name in verifier_names() if name not in (AUTO, CUSTOM)]
 
 
 def _check_verifier(name: str, context: JudgeContext) -> list[VerifierCheck]:
@@ -107,7 +122,7 @@ def _check_verifier(name: str, context: JudgeContext) -> list[VerifierCheck]:
 
 
 def run_doctor(options: DoctorOptions) -> int:
-    """Print what works, then how to fix the rest. Returns the exit status, which is 1 if there is no sandbox."""
+    """Print each check as it ends, then how to fix the rest. Returns the exit status, which is 1 if there is no sandbox."""
     if options.cluster is not None:
         from halo_forge.cli.cluster import run_cluster_doctor
 
@@ -117,29 +132,32 @@ def run_doctor(options: DoctorOptions) -> int:
     advice: list[str] = []
     gaps: list[Gap] = []
     why_not_strict = None
+    widths = (max(_DOCTOR_WIDTH, *(len(f"model {name}") for name in MODELS)), len("works"))
+
+    def show(lines: Iterable[DoctorLine]) -> None:
+        for line in lines:
+            findings.append(line)
+            _print_row(widths, line.what, _yes_or_no(line.works), line.shown)
+
+    _print_row(widths, "", Text("works", "dim"), "")
     try:
         opened = open_judge(JudgeConfig())
     except SandboxError as fault:
-        findings.append(DoctorLine("sandbox", str(fault), works=False))
+        show([DoctorLine("sandbox", str(fault), works=False)])
         advice = [*sandbox_advice(), "Or run without a sandbox, with your own rights, by --unsafe."]
     else:
         with opened:
             sandbox = opened.sandbox
-            findings.append(DoctorLine("sandbox", f"{sandbox.tier.value}, {sandbox.description.partition(' at ')[0]}"))
-            findings += _languages(opened.context)
+            show([DoctorLine("sandbox", f"{sandbox.tier.value}, {sandbox.description.partition(' at ')[0]}")])
+            show(_languages(opened.context))
             gaps, why_not_strict = sandbox.gaps, sandbox.why_not_strict
     if prepared := store.installed():
-        findings.append(DoctorLine("dependencies", f"{len(prepared)} prepared, in {store.root()}"))
-    findings += _engines()
-    for name, model in MODELS.items():
-        findings.append(
-            DoctorLine(f"model {name}", "fetched" if cached(model) is not None else "its first run fetches it")
-        )
-    table = plain_table("", "works", "")
-    for finding in findings:
-        works = Text("yes", "green") if finding.works else Text("no", "yellow")
-        table.add_row(finding.what, works, finding.shown)
-    out().print(table)
+        show([DoctorLine("dependencies", f"{len(prepared)} prepared, in {store.root()}")])
+    show(_engines())
+    show(
+        DoctorLine(f"model {name}", "fetched" if cached(model) is not None else "its first run fetches it")
+        for name, model in MODELS.items()
+    )
     if gaps:
         _print_gaps(gaps, why_not_strict)
     steps = [*advice, *(finding.fix for finding in findings if finding.fix is not None)]
@@ -165,21 +183,35 @@ def _print_gaps(gaps: Sequence[Gap], why_not_strict: str | None) -> None:
 
 
 def _languages(context: JudgeContext) -> Iterator[DoctorLine]:
-    """A line for each language with its working verifiers. If none works, the default one's error is the advice."""
-    checks = _check_verifiers(context)
+    """Yield a line for each language as soon as all of its verifiers have been tried."""
     usual = default_judges(context)
-    for language in sorted(usual):
-        own = [check for check in checks if check.language == language]
-        if working := [check for check in own if check.error is None]:
-            yield DoctorLine(
-                language, ", ".join(f"{check.verifier} {_short_version(check.tools)}" for check in working)
-            )
-        else:
-            error = next(check.error for check in own if check.verifier == usual[language])
-            yield DoctorLine(language, "", works=False, fix=error)
-    for check in checks:
-        if check.error is not None and not check.language:  # a plug-in that can't be opened
-            yield DoctorLine(check.verifier, "", works=False, fix=check.error)
+    untried = {name: _languages_of(name, context) for name in _own_verifiers()}
+    checks: dict[str, list[VerifierCheck]] = {name: [] for name in untried}
+    with ThreadPoolExecutor(default_workers()) as pool:
+        trying = {pool.submit(_check_verifier, name, context): name for name in untried}
+        for done in as_completed(trying):
+            name = trying[done]
+            checks[name] = done.result()
+            for language in sorted(untried.pop(name).difference(*untried.values()) & usual.keys()):
+                own = [check for found in checks.values() for check in found if check.language == language]
+                yield _language_line(language, own, usual[language])
+            for check in checks[name]:
+                if not check.language:  # a plug-in that can't be opened
+                    yield DoctorLine(name, "", works=False, fix=check.error)
+
+
+def _languages_of(verifier: str, context: JudgeContext) -> frozenset[Language]:
+    try:
+        return frozenset(open_verifier(verifier, context).languages)
+    except ToolchainError:  # `_check_verifier` reports it
+        return frozenset()
+
+
+def _language_line(language: str, checks: Sequence[VerifierCheck], usual: str) -> DoctorLine:
+    """The line for a language with its working verifiers. If none works, the `usual` one's error is the advice."""
+    if working := [check for check in checks if check.error is None]:
+        return DoctorLine(language, ", ".join(f"{check.verifier} {_short_version(check.tools)}" for check in working))
+    return DoctorLine(language, "", works=False, fix=next(check.error for check in checks if check.verifier == usual))
 
 
 def _short_version(tools: Sequence[str]) -> str:

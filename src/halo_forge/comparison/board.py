@@ -11,7 +11,7 @@ from halo_forge.comparison.gate import Gate
 from halo_forge.comparison.resources import TradeOff, trade_offs
 from halo_forge.comparison.types import Comparison, Row, caveat_lines, measure_name
 from halo_forge.result import Result
-from halo_forge.types import Estimate
+from halo_forge.types import Caveat, Estimate
 
 
 class Standing(StrEnum):
@@ -104,12 +104,16 @@ class Leaderboard:
     @property
     def caveats(self) -> list[str]:
         """One sentence for each caveat, that is, anything besides the models that affects the scores."""
-        return caveat_lines(
-            (f"{row.result.name} on {benchmark}", caveat)
+        return caveat_lines(self.named_caveats)
+
+    @property
+    def named_caveats(self) -> list[tuple[str, Caveat]]:
+        """Each caveat with the name of its model and benchmark."""
+        return [
+            (f"{name} on {benchmark}", caveat)
             for benchmark, comparison in self.benchmarks.items()
-            for row in comparison.rows
-            for caveat in row.caveats
-        )
+            for name, caveat in comparison.named_caveats
+        ]
 
     @property
     def headline(self) -> str:

@@ -67,7 +67,7 @@ def build_comparison(
 def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
     """Apply the gate `rule` to a comparison. The 5% level is split among all models and `tests` comparisons.
 
-    The gate's intervals replace those of the pairs with the baseline, so that a difference has only one.
+    The gate has intervals of its own. Those of the pairs stay, so that they are the same with and without a gate.
     """
     results = {row.result.name: row.result for row in comparison.rows}
     names = common_problems(list(results.values()))
@@ -82,9 +82,7 @@ def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
         gaps = [pass_at_k(x.n, x.c, comparison.k) - pass_at_k(y.n, y.c, comparison.k) for x, y in both]
         samples = min(min(x.n, y.n) for x, y in both)
         candidates.append(_candidate(pair, gaps, samples, rule, _LEVEL / len(pairs) / tests))
-    gated = {pair: replace(pair, low=one.low, high=one.high) for pair, one in zip(pairs, candidates, strict=True)}
-    shown = tuple(gated.get(pair, pair) for pair in comparison.pairs)
-    return replace(comparison, pairs=shown, gate=Gate(rule, tuple(candidates)))
+    return replace(comparison, gate=Gate(rule, tuple(candidates)))
 
 
 def _candidate(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, alpha: float) -> Candidate:

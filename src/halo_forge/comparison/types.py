@@ -74,7 +74,7 @@ class Pair:
 
     Attributes:
         a, b: names of the results; every difference is a minus b.
-        low, high: 95% interval of the difference for new problems of the same kind; the gate's, if there is one.
+        low, high: 95% interval of the difference for new problems of the same kind. A gate has its own.
         rerun_se: standard error of the difference for new samples of the same problems.
         p_holm: `p_value` corrected for the number of pairs; equal to it if there is only one pair.
         look_alpha: the level of the interim analysis at which ``benchmark decide`` stopped one of the results. The
@@ -175,7 +175,12 @@ class Comparison:
     @property
     def caveats(self) -> list[str]:
         """One sentence for each caveat, that is, anything besides the models that affects the scores."""
-        return caveat_lines((row.result.name, caveat) for row in self.rows for caveat in row.caveats)
+        return caveat_lines(self.named_caveats)
+
+    @property
+    def named_caveats(self) -> list[tuple[str, Caveat]]:
+        """Each caveat with the name of its result."""
+        return [(row.result.name, caveat) for row in self.rows for caveat in row.caveats]
 
     @property
     def headline(self) -> str:

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge import __version__
+from halo_forge._util.json_errors import json_fault
 from halo_forge.errors import EngineError, ModelError
 from halo_forge.models.base import GenerationRequest, ModelInfo, SamplingSettings, sample_form, sample_seed
 from halo_forge.models.prompting import style_of
@@ -94,7 +95,9 @@ def _line(path: Path, number: int, raw: bytes) -> dict[str, Any]:
     try:
         line = json.loads(raw)
     except ValueError as error:
-        raise ModelError(f"{path}:{number}: {error}; write one JSON object a line") from error
+        raise ModelError(
+            f"{path}:{number}: {json_fault(error, with_line=False)}; write one JSON object a line"
+        ) from error
     if not isinstance(line, dict):
         raise ModelError(f'{path}:{number}: not an object; write {{"problem_id": …, "text": …}}')
     if line.get("finish_reason", "stop") not in set(FinishReason):

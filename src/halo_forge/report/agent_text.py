@@ -10,13 +10,18 @@ from halo_forge.result import Result
 
 ENDING_MEANINGS = {
     Ending.FINISHED.value: "the model ended its work",
-    Ending.STEP_LIMIT.value: "it reached --max-steps",
+    Ending.STEP_LIMIT.value: "it reached the step limit",
     Ending.CONTEXT_FULL.value: "the conversation filled the context",
     Ending.FORMAT_ERRORS.value: "several replies in a row had no usable call",
     Ending.COST_LIMIT.value: "it reached the cost limit",
     Ending.FILTERED.value: "the server's content filter stopped it",
     Ending.REFUSED.value: "the server kept refusing the conversation",
 }
+
+
+def is_agent(result: Result) -> bool:
+    """Whether the model worked as an agent, even if no episode has a verdict yet."""
+    return result.agent is not None or result.setting("sampling", "agent") is not None
 
 
 def effort_lines(result: Result) -> Iterator[str]:

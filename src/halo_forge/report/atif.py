@@ -12,6 +12,7 @@ from halo_forge import __version__
 from halo_forge._util.privacy import without_home
 from halo_forge.episode import AgentFormat, Step
 from halo_forge.errors import ResultFileError, quote_path
+from halo_forge.report.agent_text import is_agent
 from halo_forge.result import Result
 from halo_forge.solvers.conversation import BASH
 from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
@@ -25,6 +26,8 @@ def episodes_of(result: Result) -> Iterator[JudgedSample]:
         ResultFileError: the result is not an agent's, or its samples are missing.
     """
     samples = RunFiles.of(Path(result.path.removesuffix(".samples.jsonl"))).samples
+    if result.agent is None and result.unfinished is not None and is_agent(result):
+        return iter(())
     if result.agent is None:
         raise ResultFileError(
             f"--atif: {quote_path(result.path)} has no episodes; name the result of a run with --agent"
@@ -69,7 +72,7 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
             "outcome": verdict.outcome,
             "reward": verdict.score,
             "patch": sample.text,
-            **_known(refusal=sample.refusal),
+            **_known(refusal=sample.refusal, unfinished_run=result.unfinished and str(result.unfinished)),
         },
     }
     public = without_home(document)

@@ -87,6 +87,7 @@ def _row(row: Row) -> JSONObject:
         "generation_time": result.timing.generation_time,
         "verification_time": result.timing.verification_time,
         "energy_wh": result.energy_wh,
+        **({} if result.unfinished is None else {"unfinished": result.unfinished.model_dump(mode="json")}),
         "missing": result.missing,
         "unscored": result.unscored,
         "caveats": [asdict(caveat) for caveat in row.caveats],

@@ -15,11 +15,13 @@ from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.types import Comparison, Pair
 from halo_forge.errors import pluralise
+from halo_forge.report.caveat_text import compared_lines, remark_line
 from halo_forge.report.comparison_text import (
     Cell,
     against_baseline,
     best_first,
     comparison_table,
+    endings_table,
     format_points,
     headline,
     rate_cell,
@@ -29,7 +31,7 @@ from halo_forge.report.comparison_text import (
 from halo_forge.report.comparison_text import Table as CellTable
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.resource_text import resource_legend, resource_table
-from halo_forge.report.terminal import plain_table, warning
+from halo_forge.report.terminal import plain_table
 
 _MOST_IN_CATEGORIES = 4  # maximum number of results side by side
 _WIDEST_NAME = 32
@@ -42,8 +44,10 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
     """The complete output, top to bottom. The width of `console` decides whether the table has to be split."""
     tables = fitted_tables(comparison_table(comparison), console)
     parts: list[RenderableType] = [*gate_texts(comparison), Text(headline(comparison), "bold"), Text(), *tables, Text()]
-    if comparison.caveats:
-        parts += [*(warning(line) for line in comparison.caveats), Text()]
+    if endings := endings_table(comparison):
+        parts += [*fitted_tables(endings, console), Text()]
+    if caveats := compared_lines(comparison, has_endings=True):
+        parts += [*caveats, Text()]
     parts += [Text(line) for line in _sentences(comparison)]
     if (foremost := _foremost(comparison)) is not None:
         parts += [Text(), *(Text(line) for line in sides(foremost))]
@@ -150,9 +154,9 @@ def _categories(comparison: Comparison) -> Table:
     return table
 
 
-def _warnings(comparison: Comparison) -> Iterator[Text]:
+def _warnings(comparison: Comparison) -> Iterator[RenderableType]:
     if comparison.forced:
         problems = pluralise(max((row.total or 0 for row in comparison.rows if row.samples), default=0), "problem")
         yield Text(f"FORCED: these results are not comparable (what they have in common: {problems})", "bold red")
-        yield from (Text(f"  {line}", "bold red") for line in comparison.forced)
-    yield from (Text(f"note: {line}") for line in comparison.remarks)
+        yield from (Text(f"  {line}") for line in comparison.forced)
+    yield from map(remark_line, comparison.remarks)

@@ -11,8 +11,12 @@ from dataclasses import dataclass
 from math import floor, log10
 
 from halo_forge.comparison.types import Change, Comparison, Pair, Row
+from halo_forge.episode import Ending
 from halo_forge.errors import pluralise
+from halo_forge.report.agent_text import is_agent
+from halo_forge.report.numbers import format_count, format_significant
 from halo_forge.report.terminal import format_interval, format_percent, format_seconds
+from halo_forge.result import EndingCount
 from halo_forge.results.tries import first_try
 from halo_forge.types import Estimate
 
@@ -54,6 +58,8 @@ def best_first(comparison: Comparison) -> list[Row]:
 
 def headline(comparison: Comparison) -> str:
     """The answer to "which one is best?", for readers who read nothing else."""
+    if len(comparison.rows) == 1:
+        return _of_one(comparison, comparison.rows[0])
     if comparison.unfinished:
         return f"No verdict while a run is unfinished: {', '.join(comparison.unfinished)}."
     ranked = best_first(comparison)
@@ -96,8 +102,6 @@ def _disagreement(pair: Pair, pairs: int) -> str:
     """Why the interval seems to contradict the verdict; empty if it does not."""
     if pair.low is None or pair.high is None or pair.distinguishable == (pair.low > 0 or pair.high < 0):
         return ""
-    if pair.distinguishable:
-        return " The gate's interval is wider, because all of its tests share the 5%."
     why = "is not corrected for the number of pairs" if pairs > 1 else "is an approximation"
     return f" The interval excludes 0, but it {why}, so the p-value decides."
 
@@ -105,7 +109,8 @@ def _disagreement(pair: Pair, pairs: int) -> str:
 def against_baseline(comparison: Comparison) -> list[tuple[Pair, str]]:
     """Each pair of a result and the baseline, with a sentence that describes their difference."""
     tested = sum(pair.p_value is not None for pair in comparison.pairs)
-    return [(pair, sentence(pair, tested)) for pair in comparison.pairs if pair.b == comparison.baseline]
+    pairs = () if comparison.unfinished else comparison.pairs  # the headline says why there is nothing to describe
+    return [(pair, sentence(pair, tested)) for pair in pairs if pair.b == comparison.baseline]
 
 
 def rerun_sentence(pair: Pair) -> str:
@@ -137,6 +142,12 @@ def sides(pair: Pair) -> Iterator[str]:
 def _most_passed(change: Change) -> str:
     passed, samples = max((change.a_passed, change.a_samples), (change.b_passed, change.b_samples))
     return f"{passed}/{samples}"
+
+
+def _of_one(comparison: Comparison, row: Row) -> str:
+    score = f"{row.result.name}: {format_percent(row.pass_at_k[comparison.k])} at {comparison.measure()}"
+    problems = "" if row.total is None else f" on {pluralise(row.total, 'problem')}"
+    return f"{score}{problems}{' so far; the run is unfinished' if comparison.unfinished else ''}."
 
 
 def _of_two(comparison: Comparison, best: Row, other: Row) -> str:
@@ -208,6 +219,7 @@ Table = list[dict[str, Cell]]
 def comparison_table(comparison: Comparison) -> Table:
     """A row for each result."""
     has_totals_only = any(row.samples is None for row in comparison.rows)
+    has_official_rates = any(row.result.swe_bench is not None for row in comparison.rows)
     p_title = "p (Holm)" if len(comparison.pairs) > 1 else "p"
     table = []
     for row in comparison.rows:
@@ -223,13 +235,40 @@ def comparison_table(comparison: Comparison) -> Table:
         cells = {"model": Cell(row.result.name), **first}
         if has_totals_only:
             cells["first sample passes"] = rate_cell(row.pass_rate)
-        cells |= {"difference": difference, p_title: Cell(p)}
+        if len(comparison.rows) > 1 and not comparison.unfinished:
+            cells |= {"difference": difference, p_title: Cell(p)}
         for rate in further:
             cells |= rate
         cells |= {name: rate_cell(estimate) for name, estimate in row.metrics.items()}
-        cells |= {"compile rate": rate_cell(row.compile_rate), "tokens": _tokens(row), "time": _time(row)}
-        table.append({**cells, "energy": energy_cell(row.result.energy_wh)})
+        if has_official_rates:
+            cells["official rate"] = _official_rate(row)
+        if not all(is_agent(other.result) for other in comparison.rows):
+            # An agent's compile rate mostly counts empty patches.
+            cells["compile rate"] = Cell(UNKNOWN) if is_agent(row.result) else rate_cell(row.compile_rate)
+        table.append({**cells, "tokens": _tokens(row), "time": _time(row), "energy": energy_cell(row.result.energy_wh)})
     return table
+
+
+def endings_table(comparison: Comparison) -> Table:
+    """A row for each agent, with a column for each way in which episodes ended; empty without agents."""
+    agents = {row.result.name: row.result.agent for row in comparison.rows if row.result.agent is not None}
+    endings = [ending.value for ending in Ending if any(ending in agent.endings for agent in agents.values())]
+    table = []
+    for name, agent in agents.items():
+        counts = {ending: agent.endings.get(ending, EndingCount()) for ending in endings}
+        cells = {
+            ending: Cell(str(count.episodes), f"{count.passed} passed" if count.episodes else "")
+            for ending, count in counts.items()
+        }
+        table.append({"endings": Cell(name), **cells})
+    return table
+
+
+def _official_rate(row: Row) -> Cell:
+    official = row.result.swe_bench
+    if official is None or official.official_rate is None:
+        return Cell(UNKNOWN)
+    return Cell(f"{official.official_rate:.1%}", f"{official.resolved} of {official.asked}")
 
 
 def tone_of(pair: Pair) -> str:
@@ -239,6 +278,8 @@ def tone_of(pair: Pair) -> str:
 
 def pass_at_k_cell(row: Row, k: int) -> Cell:
     """pass@k with its interval, or why it is unknown."""
+    if row.result.unfinished is not None:
+        return Cell(format_percent(row.pass_at_k[k]), "unfinished")
     if row.pass_at_k[k].value is None and row.samples:
         return Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem")
     return rate_cell(row.pass_at_k[k])
@@ -251,7 +292,7 @@ def rate_cell(estimate: Estimate) -> Cell:
 
 def energy_cell(energy_wh: float | None) -> Cell:
     """A table cell for an amount of energy: ``1.23 Wh``, or ``n/a``."""
-    return Cell(UNKNOWN if energy_wh is None else f"{energy_wh:.3g} Wh")
+    return Cell(UNKNOWN if energy_wh is None else f"{format_significant(energy_wh)} Wh")
 
 
 def _tokens(row: Row) -> Cell:
@@ -259,9 +300,8 @@ def _tokens(row: Row) -> Cell:
     if tokens is None:
         return Cell(UNKNOWN)
     samples = sum(problem.n for problem in (first_try(row.result).problems or {}).values())
-    units = ((1_000_000, "M"), (1_000, "k"))
-    short = next((f"{tokens / unit:.3g}{name}" for unit, name in units if tokens >= 10 * unit), str(tokens))
-    return Cell(short, f"{tokens / samples:.0f} a sample" if samples else "")
+    each = "an episode" if is_agent(row.result) else "a sample"
+    return Cell(format_count(tokens), f"{tokens / samples:,.0f} {each}" if samples else "")
 
 
 def _time(row: Row) -> Cell:

@@ -13,10 +13,12 @@ from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.looks import Conclusion, Evidence
 from halo_forge.errors import pluralise
 from halo_forge.report import comparison_formats
+from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines
 from halo_forge.report.comparison_text import format_bound, format_points
 from halo_forge.report.escaping import for_markdown
 from halo_forge.report.gate_text import claims, rounded_up
-from halo_forge.report.terminal import format_percent, plain_table, warning
+from halo_forge.report.numbers import format_significant
+from halo_forge.report.terminal import format_percent, plain_table
 from halo_forge.types import JSONObject
 
 _COLUMNS = ("look", "problems", "samples each", "difference", "interval", "level")
@@ -76,8 +78,9 @@ def _what_would_settle(decision: Decision, *, has_samples_left: bool) -> str:
     return f"{why}. It needs more problems, but is too close to say how many.{advice}"
 
 
-def _warnings(decision: Decision) -> list[str]:
-    return [*decision.comparison.forced, *decision.comparison.caveats]
+def _warnings(decision: Decision) -> list[CaveatLine]:
+    forced = [CaveatLine(Severity.FAULT, line) for line in decision.comparison.forced]
+    return [*forced, *compared_lines(decision.comparison)]
 
 
 def _rows(decision: Decision) -> list[tuple[str, ...]]:
@@ -88,7 +91,7 @@ def _rows(decision: Decision) -> list[tuple[str, ...]]:
             str(one.look.samples),
             f"{format_points(one.difference)} pts",
             _interval(one),
-            f"{100 * one.look.alpha:.2g}%",
+            f"{format_significant(100 * one.look.alpha, 2)}%",
         )
         for number, one in enumerate(decision.looks, 1)
     ]
@@ -103,8 +106,7 @@ def render(decision: Decision) -> RenderableType:
         table.add_row(*row)
     title = Text(headline(decision), f"bold {_colour(decision)}")
     sentences = map(Text, _sentences(decision))
-    warnings = map(warning, _warnings(decision))
-    return Group(title, "", table, "", *sentences, *warnings)
+    return Group(title, "", table, "", *sentences, *_warnings(decision))
 
 
 def _colour(decision: Decision) -> str:
@@ -121,7 +123,7 @@ def to_markdown(decision: Decision) -> str:
     right_aligned = ["---:"] * len(_COLUMNS)
     rows = (_COLUMNS, right_aligned, *_rows(decision))
     table = "\n".join(f"| {' | '.join(row)} |" for row in rows)
-    below = map(for_markdown, (*_sentences(decision), *_warnings(decision)))
+    below = map(for_markdown, (*_sentences(decision), *map(str, _warnings(decision))))
     return "\n\n".join((title, table, *below)) + "\n"
 
 

@@ -33,8 +33,8 @@ def _sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: Cand
     if pair is None or candidate.difference is None or candidate.low is None or candidate.high is None:
         return f"{start}: {candidate.why_not}."
     text = (
-        f"{start}: {format_points(candidate.difference)} pts at {comparison.measure()}, with 95% confidence between "
-        f"{_bound(candidate.low, rule)} and {_bound(candidate.high, rule)}."
+        f"{start}: {format_points(candidate.difference)} pts at {comparison.measure()}; the gate's stricter interval is "
+        f"{_bound(candidate.low, rule)} to {_bound(candidate.high, rule)}."
     )
     if candidate.outcome is not GateOutcome.UNDECIDED:
         return text

@@ -6,9 +6,9 @@ from rich.console import Console, Group, RenderableType
 from rich.text import Text
 
 from halo_forge.comparison import Leaderboard
+from halo_forge.report.caveat_text import compared_lines, remark_line
 from halo_forge.report.comparison_terminal import fitted_tables, gate_texts, resource_lines
 from halo_forge.report.leaderboard_text import legend, score_tables
-from halo_forge.report.terminal import warning
 
 
 def render(board: Leaderboard, console: Console) -> RenderableType:
@@ -19,10 +19,10 @@ def render(board: Leaderboard, console: Console) -> RenderableType:
     parts += [Text(line, "dim") for line in legend(board)]
     for table in further:
         parts += [Text(), *fitted_tables(table, console)]
-    if caveats := board.caveats:
-        parts += [Text(), *map(warning, caveats)]
+    if caveats := compared_lines(board):
+        parts += [Text(), *caveats]
     parts += resource_lines(board, console)
-    forced = [Text(f"FORCED, not comparable: {line}", "bold red") for line in board.forced]
-    if lines := forced + [Text(f"note: {line}") for line in board.remarks]:
-        parts += [Text(), *lines]
+    forced = [Text.assemble(("FORCED, not comparable: ", "bold red"), line) for line in board.forced]
+    if forced or board.remarks:
+        parts += [Text(), *forced, *map(remark_line, board.remarks)]
     return Group(*parts)

@@ -8,6 +8,8 @@ from typing import Any
 
 from halo_forge.errors import pluralise
 from halo_forge.events import Counted, Done, Event, Note, Phase, Planned, Progress, Waiting
+from halo_forge.report.agent_text import is_agent
+from halo_forge.report.caveat_text import lines_of
 from halo_forge.report.console import TextConsole
 from halo_forge.report.plan_text import brief_lines
 from halo_forge.report.progress import Display, line_of
@@ -60,13 +62,16 @@ def result_table(result: Result) -> str:
         title += f" on {escape(str(problems))}"
     if result.total is not None:
         title += f": {pluralise(result.total, 'problem')}, {pluralise(result.samples.total, 'sample')}"
+    left_out = ("pass_rate", "compile_rate") if is_agent(result) else ("pass_rate",)
     rows = "".join(
         f"<tr><th>{escape(name.replace('_', ' '))}</th><td>{format_percent(rate)}</td>"
         f"<td>{format_interval(rate)}</td></tr>"
         for name, rate in result.rates.items()
-        if rate.value is not None and name != "pass_rate"
+        if rate.value is not None and name not in left_out
     )
     head = "<thead><tr><th></th><th>value</th><th>95% interval</th></tr></thead>"
-    caveats = "".join(f"<p><b>Warning:</b> {escape(str(caveat))}</p>" for caveat in caveats_of(result))
+    caveats = "".join(
+        f"<p><b>{line.label.capitalize()}:</b> {escape(line.sentence)}</p>" for line in lines_of(caveats_of(result))
+    )
     content = f"<p><b>{title}</b></p><table>{head}<tbody>{rows}</tbody></table>{caveats}"
     return f'<div class="tex2jax_ignore mathjax_ignore">{content}</div>'  # so that a $ in a name starts no formula

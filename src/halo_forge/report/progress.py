@@ -17,14 +17,16 @@ from rich.text import Text
 from halo_forge.errors import pluralise
 from halo_forge.events import Counted, Done, Event, Finished, Note, Phase, Planned, Progress, Waiting
 from halo_forge.report.plan_text import brief_lines
+from halo_forge.report.samples_terminal import playing_lines
 from halo_forge.report.terminal import OUTCOME_STYLES, format_interval, format_percent, format_seconds
 from halo_forge.result import Result
-from halo_forge.types import Estimate
 
 _LINE_EVERY_S = 10.0
 _LABEL_WIDTH, _GAP, _BAR = 10, 1, 30  # characters
 _SEPARATOR = " · "
 _LONGEST_NAME = 30
+_MOST_EPISODES = 10
+_OTHER_LINES = 14  # a live view that is higher than the terminal cannot be redrawn
 
 
 class Display:
@@ -80,7 +82,7 @@ class Display:
     def _draw(self, event: Counted | Waiting | Progress) -> None:
         view: RenderableType
         if isinstance(event, Progress):
-            view = render(event, self._console.width)
+            view = render(event, self._console.width, self._console.height)
         elif isinstance(event, Counted):
             view = self._counted(event)
         else:
@@ -125,7 +127,7 @@ class Display:
         self._live = self._download = self._last = None
 
 
-def render(progress: Progress, width: int) -> RenderableType:
+def render(progress: Progress, width: int, height: int = 24) -> RenderableType:
     """The live view for a terminal of `width` characters. Lines are broken only between their parts."""
     view = Table.grid(padding=(0, _GAP, 0, 0))
     view.add_column(no_wrap=True, min_width=_LABEL_WIDTH)
@@ -138,6 +140,9 @@ def render(progress: Progress, width: int) -> RenderableType:
         view.add_row(label, _bar(number, progress.total, room))
     for label, parts in _facts(progress):
         view.add_row(label, _wrapped(parts, room))
+    if progress.playing:
+        most = max(1, min(_MOST_EPISODES, height - _OTHER_LINES))
+        view.add_row("playing", Text("\n").join(playing_lines(progress.playing, room, most)))
     return view
 
 
@@ -155,9 +160,12 @@ def _facts(progress: Progress) -> Iterator[tuple[str, list[Text]]]:
         yield "NOT JUDGED", [Text(f"{pluralise(progress.unscored, 'sample')}, in no rate", "bold red")]
     if standing.pass_at_1.value is not None:
         problems = pluralise(standing.pass_at_1.problems, "problem")
-        yield _rate_name(progress), [Text(_rate(standing.pass_at_1)), Text(f"{problems} so far")]
+        caution = [Text("short episodes finish first")] if progress.playing else []
+        yield _rate_name(progress), [Text(_rate(progress)), Text(f"{problems} so far"), *caution]
     if standing.outcomes:
         yield "outcomes", [Text(f"{number} {name}", OUTCOME_STYLES[name]) for name, number in standing.outcomes]
+    if progress.endings:
+        yield "endings", [Text(f"{number} {ending}") for ending, number in progress.endings]
     if standing.slowest:
         slowest = [f"{_shortened(name)} {format_seconds(seconds)}" for name, seconds in standing.slowest]
         yield "slowest", [Text(f"{slowest[0]} a sample"), *map(Text, slowest[1:])]
@@ -193,9 +201,11 @@ def _rate_name(progress: Progress) -> str:
     return "pass@1" if progress.try_number == 1 else "repaired"
 
 
-def _rate(estimate: Estimate) -> str:
+def _rate(progress: Progress) -> str:
+    """pass@1 so far. The episodes that have ended are not typical of those being played, so they give no interval."""
+    estimate = progress.standing.pass_at_1
     percent = format_percent(estimate)
-    return percent if estimate.low is None else f"{percent} ({format_interval(estimate)})"
+    return percent if estimate.low is None or progress.playing else f"{percent} ({format_interval(estimate)})"
 
 
 def line_of(progress: Progress) -> str:
@@ -206,9 +216,13 @@ def line_of(progress: Progress) -> str:
     parts = [done]
     estimate = progress.standing.pass_at_1
     if estimate.value is not None:
-        parts.append(f"{_rate_name(progress)} {_rate(estimate)}")
+        parts.append(f"{_rate_name(progress)} {_rate(progress)}")
     if progress.unscored:
         parts.append(f"{progress.unscored} NOT JUDGED")
+    if progress.playing:
+        parts.append(f"{len(progress.playing)} playing")
+    if progress.endings:
+        parts.append("endings: " + ", ".join(f"{number} {ending}" for ending, number in progress.endings))
     return _SEPARATOR.join(parts + _pace(progress))
 
 

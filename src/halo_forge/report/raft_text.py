@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from rich.text import Text
 
-from halo_forge.comparison.types import caveat_lines
 from halo_forge.errors import pluralise
+from halo_forge.report.caveat_text import CaveatLine, Severity, named_lines
 from halo_forge.report.comparison_terminal import fitted_tables
 from halo_forge.report.comparison_text import (
     UNKNOWN,
@@ -23,7 +23,8 @@ from halo_forge.report.comparison_text import (
     format_points,
     rate_cell,
 )
-from halo_forge.report.terminal import format_percent, format_seconds, warning
+from halo_forge.report.numbers import format_significant
+from halo_forge.report.terminal import format_percent, format_seconds
 from halo_forge.results.raft_run import (
     BASELINE,
     BETTER,
@@ -114,6 +115,11 @@ def sentences(run: RaftRun) -> Iterator[str]:
 
 
 def warnings(run: RaftRun) -> Iterator[str]:
+    """The sentences of `warning_lines`."""
+    return (line.sentence for line in warning_lines(run))
+
+
+def warning_lines(run: RaftRun) -> Iterator[CaveatLine]:
     """Warnings about the run's numbers: the tests' caveats, other caveats, and differences in test conditions.
 
     A kind of caveat that only the cycles have is shown once, for the latest cycle.
@@ -126,11 +132,12 @@ def warnings(run: RaftRun) -> Iterator[str]:
         for caveat in (() if figures is None else figures.caveats)
         if all(caveat.kind != other.kind for _, other in tested)
     }
-    yield from caveat_lines([*tested, *trained.values()])
+    yield from named_lines([*tested, *trained.values()])
     for pair, why in run.apart.items():
-        yield (
+        yield CaveatLine(
+            Severity.FAULT,
             f"{pair_in_words(pair)}: not measured alike ({'; '.join(why)}), so the difference may not come from "
-            "training; start again with --fresh, or test both with benchmark run"
+            "training; start again with --fresh, or test both with benchmark run",
         )
 
 
@@ -139,7 +146,7 @@ def _about_teacher(teacher: TeacherCost) -> str:
         (teacher.prompt_tokens, "{:,} prompt tokens".format),
         (teacher.completion_tokens, "{:,} generated tokens".format),
         (teacher.seconds, format_seconds),
-        (teacher.energy_wh, "{:.3g} Wh".format),
+        (teacher.energy_wh, lambda energy: f"{format_significant(energy)} Wh"),
         (teacher.usd, "{:.4f} USD".format),
     )
     cost = ", ".join(show(amount) for amount, show in amounts if amount is not None) or "not measured"
@@ -267,9 +274,9 @@ class _RunView:
             for table in fitted_tables(rows, console) if rows else ():
                 yield Text()
                 yield table
-        if warning_lines := list(warnings(run)):
+        if lines := list(warning_lines(run)):
             yield Text()
-            yield from map(warning, warning_lines)
+            yield from lines
         for pair, found in run.differences.items():
             yield Text()
             yield Text(pair_in_words(pair), "bold")

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.comparison.resources import RESOURCES, Resource, TradeOff
 from halo_forge.report.comparison_text import UNKNOWN, Cell, Table
+from halo_forge.report.numbers import format_significant
 from halo_forge.report.terminal import format_percent
 from halo_forge.types import JSONObject
 
@@ -24,7 +25,7 @@ def format_amount(resource: Resource, amount: float) -> str:
     value, unit = amount * resource.scale, resource.unit
     if unit == "GB" and value < 1:
         value, unit = 1000 * value, "MB"
-    return f"{value:.0f} {unit}" if value >= 100 else f"{value:.3g} {unit}"
+    return f"{value:.0f} {unit}" if value >= 100 else f"{format_significant(value)} {unit}"
 
 
 def shown_trade_offs(compared: Comparison | Leaderboard) -> Sequence[TradeOff]:

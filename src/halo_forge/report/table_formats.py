@@ -7,7 +7,8 @@ import io
 from collections.abc import Iterator, Mapping, Sequence
 
 from halo_forge.comparison import Comparison, GateOutcome, Leaderboard
-from halo_forge.report.comparison_text import Table
+from halo_forge.report.caveat_text import compared_lines, remark_line
+from halo_forge.report.comparison_text import Table, endings_table
 from halo_forge.report.escaping import for_csv, for_latex, for_markdown, printable
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.resource_text import (
@@ -32,10 +33,12 @@ def csv_text(rows: Sequence[Mapping[str, object]]) -> str:
 
 def markdown_text(compared: Comparison | Leaderboard, tables: Sequence[Table], sentences: Sequence[str]) -> str:
     """A Markdown document: the outcome of the gate, then `tables` and `sentences`, then the table of resources."""
+    endings = endings_table(compared) if isinstance(compared, Comparison) else []
     blocks = [
         *(f"{_GATE_MARKS[kind]} **{kind.upper()}**: {for_markdown(line)}" for kind, line in gate_lines(compared)),
         *map(_markdown_table, tables),
-        *map(for_markdown, [*sentences, *_warnings_and_notes(compared)]),
+        *([_markdown_table(endings)] if endings else []),
+        *map(for_markdown, [*sentences, *_warnings_and_notes(compared, has_endings=bool(endings))]),
     ]
     if resources := resource_table(compared):
         blocks += [_markdown_table(resources), *map(for_markdown, resource_legend(compared))]
@@ -54,10 +57,10 @@ def latex_text(compared: Comparison | Leaderboard, tables: Sequence[Table], sent
     return "\n".join([*comments, *(line for table in (first, *further) for line in _latex_table(table))]) + "\n"
 
 
-def _warnings_and_notes(compared: Comparison | Leaderboard) -> Iterator[str]:
-    yield from (f"WARNING: {line}" for line in compared.caveats)
+def _warnings_and_notes(compared: Comparison | Leaderboard, *, has_endings: bool = False) -> Iterator[str]:
+    yield from map(str, compared_lines(compared, has_endings=has_endings))
     yield from (f"FORCED, not comparable: {line}" for line in compared.forced)
-    yield from (f"note: {line}" for line in compared.remarks)
+    yield from (str(remark_line(line)) for line in compared.remarks)
 
 
 def _markdown_table(table: Table) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from rich.console import Group, RenderableType
 from rich.table import Table
@@ -11,13 +11,15 @@ from rich.text import Text
 
 from halo_forge.errors import pluralise
 from halo_forge.metrics import Metric
-from halo_forge.report.agent_text import ENDING_MEANINGS, effort_lines
+from halo_forge.report.agent_text import ENDING_MEANINGS, effort_lines, is_agent
+from halo_forge.report.caveat_text import CaveatLine, Severity, ending_of, lines_of
+from halo_forge.report.numbers import format_significant
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.result import AgentCount, Cost, Hardware, Result
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.tries import solved_in_any_try
 from halo_forge.thinking import advised_budget
-from halo_forge.types import Estimate, Outcome
+from halo_forge.types import Caveat, Estimate, Outcome
 
 OUTCOME_MEANINGS = {
     Outcome.ACCEPTED: "passed",
@@ -49,12 +51,20 @@ def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
 
     A pass@k that lacks samples is only shown if the user has chosen the values of k (`has_own_ks`).
     """
-    parts: list[RenderableType] = [_headline(result), *_protocol(result), Text(), _rates(result, has_own_ks)]
+    caveats = caveats_of(result)
+    lines = lines_of(caveat for caveat in caveats if ending_of(caveat) is None)
+    parts: list[RenderableType] = [_headline(result), *_protocol(result)]
+    if result.unfinished is not None and lines:  # its caveat comes before any rate
+        parts.append(lines.pop(0))
+        if not result.unfinished.judged:
+            return Group(*parts)
+    parts += [Text(), _rates(result, has_own_ks)]
     if result.later_tries:
         parts += [Text(), *_tries(result)]
     if result.agent is not None:
-        parts += [Text(), _endings(result.agent), *map(Text, effort_lines(result))]
-    parts += _caveats(result)
+        parts += [Text(), _endings(result.agent, caveats), *map(Text, effort_lines(result))]
+    if lines:
+        parts += [Text(), *lines]
     if len(result.by_category) > 1:
         parts += [Text(), _categories(result)]
     parts += [Text(), _outcomes(result), Text(), *_facts(result)]
@@ -82,11 +92,16 @@ def next_steps(
         if (cut := tokens.truncated - tokens.thinking_cut) > _MANY_CUT * judged:
             options = {"--max-tokens": str(2 * limit), "--output": _sibling_result(result_file, f"tokens-{2 * limit}")}
             yield f"let it write more: the token limit cut short {cut} of {judged} samples", again(options)
+    if result.can_continue and result.agent is not None:
+        at_limit = pluralise(result.agent.continuable, "episode")
+        doubled = 2 * result.setting("sampling", "agent", "max_steps")
+        yield f"continue the {at_limit} at the step limit; the others are kept", again({"--max-steps": str(doubled)})
     if result.samples.passed < judged and not has_page:
         command = f"{program} benchmark report {shlex.quote(result_file)} --html report.html"
-        yield "look at every sample", command
+        yield f"look at every {'episode' if is_agent(result) else 'sample'}", command
     most = max(result.pass_at_k, default=1)
-    if sampling is not None and sampling["temperature"] != 0 and most > result.run["samples"]:
+    is_cheap = not is_agent(result)  # ten times as many episodes may take weeks
+    if is_cheap and sampling is not None and sampling["temperature"] != 0 and most > result.run["samples"]:
         yield f"add samples for pass@{most}; existing samples are reused", again({"--samples": str(most)})
     if result.run["problems"]["name"] == "demo":
         command = f"{program} benchmark run --model smollm2-135m --prompts humaneval --greedy"
@@ -99,33 +114,34 @@ def _sibling_result(result_file: str, what: str) -> str:
 
 def _headline(result: Result) -> Text:
     samples = result.samples.total + result.unscored
-    return Text.assemble(
-        (str(result.run["model"]["name"]), "bold"),
-        " on ",
-        (str(result.run["problems"]["name"]), "bold"),
-        f": {pluralise(result.total or 0, 'problem')}, {pluralise(samples, 'episode' if result.agent else 'sample')}",
+    size = (
+        f"{pluralise(result.total or 0, 'problem')}, {pluralise(samples, 'episode' if is_agent(result) else 'sample')}"
     )
+    if (progress := result.unfinished) is not None:
+        size += " so far" + (f", and {progress.waiting} not judged yet" if progress.waiting else "")
+    problems = str(result.setting("problems", "name"))
+    return Text.assemble((str(result.model), "bold"), " on ", (problems, "bold"), f": {size}")
 
 
 def _protocol(result: Result) -> Iterator[Text]:
     """A line that names the harness protocol of the run, if any, and the settings that the user changed from it."""
     if (protocol := result.run.get("protocol")) is not None:
-        changed = ", ".join(f"{name} {value}" for name, value in protocol["changed"].items())
+        changed = ", ".join(f"{name} {value}" for name, value in protocol.get("changed", {}).items())
         but = f", but with {changed}" if changed else ""
         yield Text(f"protocol {protocol['name']} ({protocol['harness']}){but}")
 
 
 def _rates(result: Result, has_own_ks: bool) -> Table:
-    table = plain_table("metric", "value", "95% interval", "what it means")
+    table = plain_table("metric", "so far" if result.unfinished else "value", "95% interval", "what it means")
     table.columns[1].justify = table.columns[2].justify = "right"
     rates = result.rates
-    meaning = "the source parses" if list(result.run["problems"]["languages"]) == ["python"] else "samples that compile"
+    meaning = "the source parses" if result.setting("problems", "languages") == ["python"] else "samples that compile"
     if result.swe_bench is not None:
         meaning = "the patch applies, and the source parses"
-    if result.agent is None:  # an agent's compile rate mostly counts empty patches
+    if not is_agent(result):  # an agent's compile rate mostly counts empty patches
         compiled = rates["compile_rate"]
         table.add_row("compile rate", format_percent(compiled), format_interval(compiled), meaning)
-    if (bad := rates.get("bad_edit_rate")) is not None:
+    if (bad := rates.get("bad_edit_rate")) is not None and (bad.value or not is_agent(result)):
         table.add_row("bad edits", format_percent(bad), format_interval(bad), "answers whose edit can't be applied")
     right = "compiles (there are no tests)" if result.judged_by == "compile" else "is right"
     for k, value in result.pass_at_k.items():
@@ -153,30 +169,27 @@ def _tries(result: Result) -> Iterator[RenderableType]:
     for number, one in result.all_tries.items():
         rate = result.rates[f"pass_after_{number}"]
         counts = map(str, (number, one.samples, one.passed))
-        tokens = ("n/a" if count is None else str(count) for count in (one.prompt_tokens, one.completion_tokens))
+        tokens = ("n/a" if count is None else f"{count:,}" for count in (one.prompt_tokens, one.completion_tokens))
         table.add_row(*counts, Text(format_percent(rate), "bold"), format_interval(rate), *tokens)
     yield table
     yield from map(Text, gain_lines(result))
     yield Text(f"--feedback {result.feedback}; numbers that do not mention tries describe the first try", "dim")
 
 
-def _endings(agent: AgentCount) -> Table:
+def _endings(agent: AgentCount, caveats: Sequence[Caveat]) -> Table:
+    advice = {ending_of(caveat): f"; {caveat.advice}" for caveat in caveats}
     table = plain_table("ending", "episodes", "passed", "")
     table.columns[1].justify = table.columns[2].justify = "right"
     for name, count in agent.endings.items():
-        table.add_row(name, str(count.episodes), str(count.passed), ENDING_MEANINGS.get(name, ""))
+        table.add_row(
+            name, str(count.episodes), str(count.passed), ENDING_MEANINGS.get(name, "") + advice.get(name, "")
+        )
     return table
 
 
-def _caveats(result: Result) -> Iterator[Text]:
-    if caveats := caveats_of(result):
-        yield Text()
-        yield from (warning(str(caveat)) for caveat in caveats)
-
-
 def warning(sentence: str) -> Text:
-    """A sentence formatted as a warning about a score."""
-    return Text.assemble(("WARNING: ", "bold red"), sentence)
+    """A sentence formatted as a warning."""
+    return CaveatLine(Severity.WARNING, sentence).__rich__()
 
 
 def _rate(name: str, k: int, estimate: Estimate, description: str) -> tuple[Text, Text, str, str]:
@@ -195,7 +208,7 @@ def _categories(result: Result) -> Table:
 
 
 def _outcomes(result: Result) -> Table:
-    table = plain_table("outcome", "samples", "", "")
+    table = plain_table("outcome", "episodes" if is_agent(result) else "samples", "", "")
     table.columns[1].justify = "right"
     most = max(result.outcomes.values(), default=1)
     for outcome, count in ((Outcome(name), count) for name, count in result.outcomes.items()):
@@ -212,9 +225,9 @@ def _facts(result: Result) -> Iterator[Text]:
     tokens, timing = result.tokens, result.timing
     if tokens.completion is not None:
         speed = "" if tokens.per_second is None else f", {tokens.per_second:.0f} tokens/s"
-        thought = f", of them {tokens.thinking} of thinking" if tokens.thinking else ""
+        thought = f", of them {tokens.thinking:,} of thinking" if tokens.thinking else ""
         cut = f", {pluralise(tokens.truncated, 'sample')} cut at the token limit" if tokens.truncated else ""
-        yield Text(f"{tokens.completion} tokens generated{thought}{speed}{cut}")
+        yield Text(f"{tokens.completion:,} tokens generated{thought}{speed}{cut}")
     if result.cost is not None:
         later = [one.cost for one in result.later_tries.values() if one.cost is not None]
         more = f", and {_dollars(sum(later))} for the later tries" if later else ""
@@ -232,7 +245,7 @@ def _facts(result: Result) -> Iterator[Text]:
         yield Text("time: " + ", ".join(phases))
     if result.hardware is not None:
         yield from hardware_in_words(result.hardware)
-    if result.run["sandbox"]["tier"] == "unsafe":
+    if result.setting("sandbox", "tier") == "unsafe":
         yield Text("NO SANDBOX was used: these programs ran with your own rights", "bold red")
 
 
@@ -245,7 +258,7 @@ def _cost(cost: Cost) -> str:
 
 def _dollars(amount: float) -> str:
     """Four significant digits, or cents from $100 up."""
-    return f"${amount:.2f}" if amount >= 100 or amount == 0 else f"${amount:.4g}"
+    return f"${amount:,.2f}" if amount >= 100 or amount == 0 else f"${format_significant(amount, 4)}"
 
 
 def plain_table(*columns: str) -> Table:
@@ -288,19 +301,19 @@ def hardware_in_words(hardware: Hardware) -> Iterator[Text]:
     if hardware.energy_wh is not None:
         yield Text(f"energy: {', '.join(_energy(hardware))}")
     else:
-        yield Text(f"energy: not known; {hardware.reasons['energy_wh']}", "dim")
+        yield Text(f"energy: not known; {hardware.reasons.get('energy_wh', 'it was not measured')}", "dim")
     for note in hardware.notes:
         yield Text(f"note: {note}", "dim")
 
 
 def _energy(hardware: Hardware) -> Iterator[str]:
     if hardware.gpu_energy_wh is not None and hardware.cpu_energy_wh is not None:
-        yield f"{hardware.energy_wh:.4g} Wh"
+        yield f"{format_significant(hardware.energy_wh or 0, 4)} Wh"
     if hardware.gpu_energy_wh is not None:
-        yield f"GPU {hardware.gpu_energy_wh:.4g} Wh at {hardware.gpu_power_avg_w:.1f} W"
+        yield f"GPU {format_significant(hardware.gpu_energy_wh, 4)} Wh at {hardware.gpu_power_avg_w:.1f} W"
     if hardware.cpu_energy_wh is not None:
-        yield f"CPUs {hardware.cpu_energy_wh:.4g} Wh at {hardware.cpu_power_avg_w:.1f} W"
+        yield f"CPUs {format_significant(hardware.cpu_energy_wh, 4)} Wh at {hardware.cpu_power_avg_w:.1f} W"
     if hardware.wh_per_solved is not None:
-        yield f"{hardware.wh_per_solved:.3g} Wh a solved problem"
+        yield f"{format_significant(hardware.wh_per_solved)} Wh a solved problem"
     if hardware.tokens_per_wh is not None:
         yield f"{hardware.tokens_per_wh:.0f} tokens/Wh"

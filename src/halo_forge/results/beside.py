@@ -66,15 +66,20 @@ def evidence_of(result: Result) -> ResultEvidence:
         return ResultEvidence(gaps=(f"{quote_path(result.path)} is not the result of a run, so it has no samples.",))
     gaps: list[str] = []
     missing: list[str] = []
-    tasks = {task.id: task for task in _tasks(files.problems, missing)}
+    tasks = stored_problems(files, missing)
     samples = result.run.get("samples")
     problems = {*tasks, *({} if result.problems is None else result.problems)}
     # The run may have more samples than the result counts, if an earlier command asked for more.
     scope = Scope(problems, samples if type(samples) is int else None) if problems else None
     answers = tuple(_answers(files, result, scope, gaps))
-    if answers and not gaps:
+    if answers and not gaps and result.unfinished is None:  # a running run has more samples by now
         gaps += _mismatch(result, answers)
     return ResultEvidence(answers, tasks, (*gaps, *missing)) if answers else ResultEvidence(gaps=tuple(gaps))
+
+
+def stored_problems(files: RunFiles, gaps: list[str]) -> dict[str, StoredProblem]:
+    """The problems that a run has stored, by id. A sentence is added to `gaps` if some are missing."""
+    return {task.id: task for task in _tasks(files.problems, gaps)}
 
 
 def joined_id(benchmark: str, problem: str) -> str:

@@ -20,12 +20,14 @@ class EpisodeTally:
     _format_errors: int = 0
     _cut_replies: int = 0
     _withheld_replies: int = 0
+    _continuable: int = 0
     _max_context: int | None = None
 
     def add(self, episode: Episode, *, passed: bool) -> None:
         """Count an episode that has a verdict."""
         self._steps.append(len(episode.steps))
         self._endings[episode.ending, passed] += 1
+        self._continuable += episode.ending is Ending.STEP_LIMIT and episode.can_continue
         for step in episode.steps:
             self._commands += len(step.calls)
             self._format_errors += step.format_error is not None
@@ -52,6 +54,7 @@ class EpisodeTally:
             format_errors=self._format_errors,
             cut_replies=self._cut_replies,
             withheld_replies=self._withheld_replies,
+            continuable=self._continuable,
             max_context=self._max_context,
             endings=endings,
         )

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pydantic import ValidationError
 
 from halo_forge._util.files import ByteStream, Record, Source, read_records, stem
+from halo_forge._util.json_errors import json_fault, trailing_comma
 from halo_forge.errors import json_type, quote
 from halo_forge.problems.fields import error_message
 from halo_forge.result import ProblemCount, Result, TokenCount
@@ -46,7 +47,10 @@ def parse_object(text: str, source: Source) -> JSONObject:
     try:
         data = json.loads(text.removeprefix("\ufeff"))
     except (ValueError, RecursionError) as fault:
-        raise source.bad(f"not JSON ({fault}); name a result file of halo-forge, or a NAME_results.jsonl") from None
+        advice = "name a result file of halo-forge, or a NAME_results.jsonl"
+        if isinstance(fault, json.JSONDecodeError) and trailing_comma(fault) is not None:
+            advice = "remove it"
+        raise source.bad(f"not JSON ({json_fault(fault)}); {advice}") from None
     if not isinstance(data, dict):
         raise source.bad(f"{json_type(data)}, where a result (a JSON object) is needed; name a result file")
     return data

@@ -26,7 +26,7 @@ from halo_forge.results.common_failure import FailureReasons
 from halo_forge.results.episodes import EpisodeTally
 from halo_forge.results.swe_bench import instance_ids
 from halo_forge.results.symptoms import Symptoms, most_first
-from halo_forge.store import JudgedSample, PhaseSpans
+from halo_forge.store import JudgedSample, Times, phase_spans
 from halo_forge.store.pending import ProblemFacts
 from halo_forge.types import (
     UNCATEGORIZED,
@@ -106,14 +106,14 @@ class Summary:
         symptoms: the signs of trouble in the samples so far.
     """
 
-    def __init__(self, problems: Sequence[ProblemFacts]) -> None:
+    def __init__(self, problems: Sequence[ProblemFacts], earlier_times: Iterable[Times] = ()) -> None:
         self.symptoms = Symptoms()
         self._problems = problems
         self._tallies = {problem.id: _Tally() for problem in problems}
         self._totals = Totals()
         self._failures = FailureReasons()
         self._episodes = EpisodeTally()
-        self._spans = PhaseSpans({}, {})
+        self._spans = phase_spans(earlier_times)
 
     def add(self, problem: Problem, one: JudgedSample) -> None:
         """Count a sample of `problem`."""
@@ -209,6 +209,7 @@ def summarize(
     metrics: Sequence[Metric] = (),
     prices: Prices | None = None,
     measured: Sequence[Session] = (),
+    earlier_times: Iterable[Times] = (),
 ) -> Result:
     """The result of a run. `judged` is read once, and samples of problems outside the set are ignored.
 
@@ -217,9 +218,10 @@ def summarize(
         metrics: metrics requested besides pass@k.
         prices: token prices; without them the result has no cost.
         measured: hardware measurements; without them the result has no hardware figures.
+        earlier_times: of work that no sample records any more.
     """
     by_id = {problem.id: problem for problem in problems.problems}
-    summary = Summary([ProblemFacts.of(problem) for problem in problems.problems])
+    summary = Summary([ProblemFacts.of(problem) for problem in problems.problems], earlier_times)
     for one in judged:
         if (problem := by_id.get(one.sample.problem_id)) is not None:
             summary.add(problem, one)

@@ -22,8 +22,9 @@ from halo_forge.results.tries import tries_of, with_tries
 from halo_forge.store import JudgedSample, RunFiles, Scope
 from halo_forge.store.files import is_locked
 from halo_forge.store.following import StoreFollower
-from halo_forge.store.identity import read_identity
+from halo_forge.store.identity import earlier_times, read_identity
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
+from halo_forge.store.resume import peek
 from halo_forge.types import JSONObject, Problem
 
 
@@ -83,9 +84,10 @@ class RunWatch:
 
     def _start(self) -> None:
         self._stamp = self._stamp_of_request()
-        self._pending = read_pending(self.files.pending) or _from_identity(read_identity(self.files) or {})
+        identity = read_identity(self.files) or {}
+        self._pending = read_pending(self.files.pending) or _from_identity(identity, self.files)
         self._problems = {facts.id: _outline(facts) for facts in self._pending.problems}
-        self._summary = Summary(self._pending.problems)
+        self._summary = Summary(self._pending.problems, earlier_times(identity))
         scope = Scope(self._problems, self._pending.run.get("samples"))
         self.store = StoreFollower(self.files, scope.has)
 
@@ -153,17 +155,18 @@ def _outline(facts: ProblemFacts) -> Problem:
     return Problem(facts.id, "", facts.language, entry_point=facts.entry_point, any_language=facts.any_language)
 
 
-def _from_identity(identity: JSONObject) -> PendingResult:
+def _from_identity(identity: JSONObject, files: RunFiles) -> PendingResult:
     """What the stored settings say about a run without ``x.pending.jsonl``. They do not say how many samples it has."""
     problems = _object(identity.get("problems"))
     samples_file = _object(identity.get("samples_file"))
-    hashes = _object(problems.get("hashes"))
+    # The first releases did not list the problems.
+    hashes = _object(problems.get("hashes")) or {name: None for name, _ in peek(files).judged}
     run = {
         **identity,
         "model": _object(identity.get("model")) or {"name": samples_file.get("name")},
         "problems": {"name": problems.get("name")},
     }
-    facts = tuple(ProblemFacts(name, str(digest)) for name, digest in hashes.items())
+    facts = tuple(ProblemFacts(name, digest) for name, digest in hashes.items())
     wanted = samples_file.get("samples")
     return PendingResult(run, facts, wanted if type(wanted) is int else None)
 

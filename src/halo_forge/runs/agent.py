@@ -48,7 +48,8 @@ def agent_config(spec: RunSpec) -> AgentConfig:
 
 def _limits(spec: RunSpec, config: AgentConfig) -> AgentSettings:
     max_steps = config.max_steps if spec.max_steps is None else spec.max_steps
-    limits = AgentSettings(config.format, max_steps, config.name)
+    names_limit = config.names_limit(max_steps, spec.sampling_settings().system_prompt)
+    limits = AgentSettings(config.format, max_steps, config.name, names_limit=names_limit)
     if config.max_cost is not None and spec.prices is not None:
         limits = replace(limits, max_cost=config.max_cost, prices=spec.prices)
     if limits.max_steps is None and limits.max_cost is None:

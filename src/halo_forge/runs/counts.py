@@ -6,10 +6,11 @@ import contextlib
 import heapq
 import threading
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
+from halo_forge.episode import Ending, EpisodeProgress
 from halo_forge.events import Done, InterimResults, Listener, Progress
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.messages import Reply
@@ -18,6 +19,7 @@ from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 
 _REPORT_EVERY_S = 0.2
 _FIRST_ESTIMATE_S = 3.0
+_COMMAND_CHARS = 300  # more than a terminal's line; a command may hold a whole file
 _INTERIM_MAX_AGE_S = 1.0  # an `InterimResults` is reused for this long
 
 
@@ -45,6 +47,7 @@ class Counts:
         steps: replies that an agent got in this session.
         is_busy: whether judging waits for other work on the machine.
         try_number: the try that is being counted, from 1.
+        endings: of the episodes so far, including those of earlier sessions.
     """
 
     total: int
@@ -61,6 +64,8 @@ class Counts:
     is_busy: Callable[[], bool] = lambda: False
     judged_at_last_sample: int = 0  # `judged_now` when the last sample was generated
     started: float = field(default_factory=time.monotonic)
+    endings: Counter[Ending] = field(default_factory=Counter)
+    _playing: dict[SampleKey, EpisodeProgress] = field(default_factory=dict)
     _outcomes: dict[Outcome, int] = field(default_factory=lambda: dict.fromkeys(Outcome, 0))
     _problems: defaultdict[str, _Problem] = field(default_factory=lambda: defaultdict(_Problem))
     _interim_results: tuple[float, InterimResults] | None = None
@@ -79,6 +84,15 @@ class Counts:
             self.tokens += (sample.n_tokens or 0) if sample.episode is None else 0  # `stepped` has counted them
             self.last_sample_at = time.monotonic()
             self.judged_at_last_sample = self.judged_now
+            self._playing.pop(sample.key, None)
+            if sample.episode is not None and sample.episode.ending is not None:
+                self.endings[sample.episode.ending] += 1
+
+    def played(self, episode: EpisodeProgress) -> None:
+        """Record how far an episode is."""
+        command = episode.last_command and episode.last_command[:_COMMAND_CHARS]
+        with self._lock:
+            self._playing[episode.problem_id, episode.index] = replace(episode, last_command=command)
 
     def stepped(self, reply: Reply) -> None:
         """Count a reply within an episode, so that progress shows long before the episode ends."""
@@ -147,6 +161,9 @@ class Counts:
 
     def progress(self, *, fresh: bool = False) -> Progress:
         """The current counts as a `Progress` event. With `fresh`, its interim results are recomputed, not cached."""
+        with self._lock:
+            playing = tuple(self._playing.values())
+            endings = tuple((ending, self.endings[ending]) for ending in Ending if self.endings[ending])
         return Progress(
             total=self.total,
             generated=self.already_generated + self.generated_now if self.to_generate else None,
@@ -158,6 +175,8 @@ class Counts:
             is_busy=self.is_busy(),
             try_number=self.try_number,
             steps=self.steps,
+            playing=playing,
+            endings=endings,
         )
 
 

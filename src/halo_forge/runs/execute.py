@@ -24,6 +24,7 @@ from halo_forge.runs.publish import HOW_TO_RESUME, deliver, mark_unfinished, pub
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunStore, Scope
+from halo_forge.store.identity import earlier_times
 
 PART_OF_A_RUN = "note: these numbers are of the samples asked for"
 
@@ -68,6 +69,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
                 metrics=parse_metrics(spec.metrics),
                 prices=spec.prices,
                 measured=measured_sessions(store) if is_whole else (),
+                earlier_times=earlier_times(store.identity) if is_whole else (),
             )
             result = add_tries(result, judging.problems, store, spec.prices)
             result = deliver(result, judging.problems, store, listener, failure=failure)

@@ -25,7 +25,8 @@ from halo_forge.models.preview import engine_plan, missing_download
 from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, check_request, find_model, open_engine
 from halo_forge.plan import Download, DryRun, EnginePlan, RunPlan
 from halo_forge.problems import ProblemSet
-from halo_forge.runs import identity
+from halo_forge.result import NAMES_LIMIT
+from halo_forge.runs import continuing, identity
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.earlier import with_earlier_model_hash
 from halo_forge.runs.early_warning import warning_of_cut_thinking
@@ -43,10 +44,10 @@ from halo_forge.solvers.prompts import longest_answer, longest_prompt
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import differences, different_run, read_identity
-from halo_forge.store.refused import refused_samples
+from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import OnVerdict, StoredProgress, peek
 from halo_forge.tasks.shell import AgentWorkspaces
-from halo_forge.types import JSONObject, Sample, SampleKeys, SamplingOverrides
+from halo_forge.types import JSONObject, Sample, SampleKey, SampleKeys, SamplingOverrides
 from halo_forge.verifiers import feedback
 
 _BYTES_PER_TOKEN = 2  # as many as engines assume at most when they size their context
@@ -111,6 +112,9 @@ class FromModel:
             raise ModelError(f"there is no file {model.path}")
         stored = None if spec.fresh or spec.sampling == "model" else read_identity(files)
         if stored is not None and files.samples.exists() and files.samples.stat().st_size:
+            if continuing.raises_limit(stored, spec):
+                continuing.check_continuable(files, stored, {"sampling": sampling, **self._prompt_facts()})
+                stored = continuing.with_limit(stored, spec.max_steps)
             stored_sampling = identity.generation_settings({"sampling": stored.get("sampling")})
             requested_sampling = identity.generation_settings({"sampling": sampling})
             if found := differences(stored_sampling, requested_sampling):
@@ -162,9 +166,9 @@ class FromModel:
             files = RunFiles.of(self.output)
             with store_errors(self.output):
                 stored = peek(files)
-                for sample in refused_samples(files) if self._spec.retry_refused else ():
-                    stored.judged.discard(sample.key)
-                    stored.waiting.discard(sample.key)
+                for key in self._to_reopen(files):
+                    stored.judged.discard(key)
+                    stored.waiting.discard(key)
             if self._spec.rejudge:
                 stored = StoredProgress(waiting=SampleKeys(stored.judged | stored.waiting))
         if self._is_open:
@@ -172,6 +176,13 @@ class FromModel:
         else:
             engine = EnginePlan(self._model.engine if isinstance(self._model, ModelSource) else "function")
         return self.workload(problems).plan(f"{self._name} on {problems.name}", self.output, engine, stored)
+
+    def _to_reopen(self, files: RunFiles) -> Iterator[SampleKey]:
+        """The stored samples that opening the run will take out of it."""
+        if self._spec.retry_refused:
+            yield from (one.sample.key for one in stored_samples(files, is_refused))
+        if continuing.raises_limit(read_identity(files), self._spec):
+            yield from (one.sample.key for one in stored_samples(files, continuing.ended_at_limit))
 
     @property
     def _name(self) -> str:
@@ -229,7 +240,12 @@ class FromModel:
         info = {key: value for key, value in asdict(self._info).items() if key not in ("source", "size_bytes")}
         spec = self._spec
         tries = {} if spec.most_tries == 1 else {"tries": spec.most_tries, "feedback": spec.feedback_kind.value}
-        return {"model": info, "sampling": self._sampling_identity(), "samples": spec.samples_each, **tries}
+        sampling = self._sampling_identity()
+        return {"model": info, "sampling": sampling, "samples": spec.samples_each, **tries, **self._prompt_facts()}
+
+    def _prompt_facts(self) -> JSONObject:
+        agent = self._solver.agent
+        return {NAMES_LIMIT: True} if agent is not None and agent.names_limit else {}
 
     def _sampling_identity(self) -> JSONObject:
         agent = self._solver.agent
@@ -253,6 +269,7 @@ class FromModel:
         waiting = self._asked.count(store.waiting_keys)
         counts.already_generated = self._asked.count(store.judged_keys) + waiting
         counts.to_generate = self.total - counts.already_generated
+        counts.endings.update(ending for key, ending in store.endings.items() if self._asked.has(key))
         if counts.to_generate or waiting:
             store.ensure_writable()
         self._announce(store, judging.problems)
@@ -280,6 +297,7 @@ class FromModel:
             has_prices=self._spec.prices is not None,
             workspaces=partial(_workspaces, judging),
             on_step=counts.stepped,
+            on_episode=counts.played,
             cancel=self._cancel,
         )
         return self._solver.open(self._engine, session)

@@ -28,7 +28,7 @@ from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.runs.publish import deliver, write_page
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunFiles, RunStore, Scope
-from halo_forge.store.identity import differences, different_run, read_identity, summarized
+from halo_forge.store.identity import EARLIER_TIMES, differences, different_run, read_identity, summarized
 from halo_forge.store.lines import decode_line, read_lines, read_samples_file
 from halo_forge.types import JSONObject
 
@@ -82,7 +82,7 @@ class _ShardResult:
 
     def add_to(self, store: RunStore) -> None:
         """Copy this shard's judged samples into the merged run `store`, with their times if these are known."""
-        is_timed = self.result.timing.verification_time is not None
+        is_timed = self.result.timing.verification_time is not None and EARLIER_TIMES not in self.identity
         scope = Scope(frozenset(self.ids), self.result.setting("samples"))
         hardware = [decode_line(line) for line in read_lines(self.files.hardware)] if self.has_hardware else []
         store.add_run(scope.of(read_samples_file(self.files.samples), timed=is_timed), hardware)

@@ -10,12 +10,20 @@ from pathlib import Path
 from halo_forge.errors import JudgedDifferently, StoreError, pluralise
 from halo_forge.events import Listener, Note
 from halo_forge.problems import ProblemSet
+from halo_forge.runs import continuing
 from halo_forge.runs.earlier import EarlierProblems, earlier_problems
 from halo_forge.runs.identity import FORMAT, as_object, generation_settings, judging_differences
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import store_errors
-from halo_forge.store.identity import differences, different_run, read_identity, resumed_identity, summarized
+from halo_forge.store.identity import (
+    EARLIER_TIMES,
+    differences,
+    different_run,
+    read_identity,
+    resumed_identity,
+    summarized,
+)
 from halo_forge.store.lines import encode_document
 from halo_forge.store.resume import OnVerdict
 from halo_forge.types import JSONObject
@@ -42,7 +50,9 @@ def open_run(
     files = RunFiles.of(output)
     with store_errors(output):
         files.refuse_other_kinds()
-        earlier = None if spec.fresh else earlier_problems(files, read_identity(files), problems, spec)
+        stored = None if spec.fresh else read_identity(files)
+        earlier = None if spec.fresh else earlier_problems(files, stored, problems, spec)
+    continues = continuing.raises_limit(stored, spec)
     is_corrected = earlier is not None and earlier.are_corrected
     rejudge = spec.rejudge or is_corrected
     store = RunStore.open(
@@ -52,11 +62,15 @@ def open_run(
         rejudge=rejudge,
         renamed={} if earlier is None else earlier.renamed,
         retry_refused=spec.retry_refused,
+        continues=continuing.ended_at_limit if continues else None,
         on_verdict=on_verdict,
-        reconcile=_Reconcile(earlier, rejudge, others),
+        reconcile=_Reconcile(earlier, rejudge, others, spec),
     )
     if is_corrected:
         listener(Note("note: this version reads the problems differently, so the stored samples are judged again"))
+    if continues:
+        limits = f"from {continuing.step_limit(stored)} to {spec.max_steps}"
+        listener(Note(f"the step limit rises {limits}: the episodes that reached it continue, and the others are kept"))
     return store
 
 
@@ -68,7 +82,7 @@ def check_resumable(output: Path, identity: JSONObject, spec: RunSpec, problems:
     with store_errors(output):
         earlier = earlier_problems(files, read_identity(files), problems, spec)
         rejudge = spec.rejudge or (earlier is not None and earlier.are_corrected)
-        resumed_identity(files, json.loads(encode_document(identity)), _Reconcile(earlier, rejudge, ()))
+        resumed_identity(files, json.loads(encode_document(identity)), _Reconcile(earlier, rejudge, (), spec))
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,12 +97,20 @@ class _Reconcile:
     earlier: EarlierProblems | None
     rejudge: bool
     others: tuple[str, ...]
+    spec: RunSpec
 
     def __call__(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
-        """The identity under which the run continues: the stored one, unless problems or samples are added."""
+        """The identity under which the run continues: the stored one, unless problems, samples or steps are added."""
         kept = (files.samples, files.generated, files.steps, files.result, files.trackers)
         if not any(path.exists() and path.stat().st_size for path in kept):
             return requested  # the run ended before its first sample, for example because a server refused an option
+        if not continuing.raises_limit(stored, self.spec):
+            return self._resumed(files, stored, requested)
+        identity = self._resumed(files, continuing.with_limit(stored, self.spec.max_steps), requested)
+        continuing.check_continuable(files, stored, requested)
+        return identity
+
+    def _resumed(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
         problems = requested["problems"]
         known = self._stored_hashes(stored)
         if known is None:
@@ -114,6 +136,7 @@ class _Reconcile:
         is_earlier = "format" in stored and not known["hashes"].keys() <= problems["hashes"].keys()
         return {
             **requested,
+            **({EARLIER_TIMES: stored[EARLIER_TIMES]} if EARLIER_TIMES in stored else {}),
             "format": stored["format"] if is_earlier else FORMAT,
             "model": stored.get("model"),
             "sandbox": requested["sandbox"] if self.rejudge else stored["sandbox"],

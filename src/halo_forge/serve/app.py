@@ -24,6 +24,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from halo_forge import __version__
+from halo_forge._util.json_errors import json_fault
 from halo_forge.cluster.node import Installation, installed_version
 from halo_forge.dependencies.store import installed
 from halo_forge.errors import ToolchainError, UserError
@@ -292,7 +293,7 @@ def _json_object(text: str | bytes) -> JSONObject:
     try:
         found = json.loads(text)
     except (ValueError, RecursionError) as error:
-        raise UserError(f"this is no JSON: {error}") from None
+        raise UserError(f"this is no JSON: {json_fault(error)}") from None
     if not isinstance(found, dict):
         raise UserError("this is no JSON object")
     return found

@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Protocol
 
-from halo_forge.episode import AgentFormat
+from halo_forge.episode import AgentFormat, EpisodeProgress
 from halo_forge.models.base import Engine, Sampler, SamplingSettings
 from halo_forge.models.messages import Reply
 from halo_forge.store import RunStore
@@ -26,6 +26,7 @@ class AgentSettings:
         max_steps: the most replies of the model in one episode; ``None`` for no limit.
         prompts: identifies the prompts and the rules of the loop: ``halo-forge 1``, or a configuration's hash.
         max_cost: the US dollars, at `prices`, after which an episode ends.
+        names_limit: whether the prompts tell the model `max_steps`.
     """
 
     format: AgentFormat
@@ -33,10 +34,12 @@ class AgentSettings:
     prompts: str
     max_cost: float | None = None
     prices: Prices | None = None
+    names_limit: bool = False
 
     def identity(self) -> JSONObject:
         """The settings as a run stores them."""
         stored = asdict(self)
+        del stored["names_limit"]  # follows from the other settings
         if self.prices is not None and self.prices.cache_write is None:
             del stored["prices"]["cache_write"]  # earlier releases do not have this price
         return stored
@@ -53,6 +56,7 @@ class Session:
         workspaces: returns the source of workspaces, and raises `UserError` if this machine can't have any.
         has_prices: whether the user gave the prices of tokens.
         on_step: is told, from any thread, of each reply that is not a whole sample.
+        on_episode: is told, from any thread, how far an episode is.
     """
 
     store: RunStore
@@ -63,6 +67,7 @@ class Session:
     workspaces: Callable[[], Workspaces]
     on_step: Callable[[Reply], None]
     cancel: threading.Event
+    on_episode: Callable[[EpisodeProgress], None] = lambda progress: None
 
 
 class Solver(Protocol):

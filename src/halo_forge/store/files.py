@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import errno
 import os
+import shutil
 import struct
 import sys
 from collections.abc import Callable, Iterable, Iterator
@@ -245,12 +246,18 @@ def repair_tail(path: Path, decode: Callable[[bytes], object]) -> None:
             file.write(b"\n")
 
 
-def back_up(files: RunFiles, paths: Iterable[Path]) -> None:
-    """Rename the existing files of `paths` to ``….old-1`` (or the next free number), and copy the run's identity."""
+def back_up(files: RunFiles, paths: Iterable[Path], copied: Iterable[Path] = ()) -> None:
+    """Rename the existing files of `paths` to ``….old-1`` (or the next free number), and copy the run's identity.
+
+    The files of `copied` get such a backup too, and stay in place.
+    """
     with store_errors(files.result):
         number = 1
         while any(os.path.lexists(_backup(path, number)) for path in (*files.all(), files.tries)):
             number += 1
+        for path in copied:
+            if path.exists():
+                shutil.copyfile(path, _backup(path, number))
         for path in paths:
             if path.exists():
                 path.rename(_backup(path, number))

@@ -139,6 +139,8 @@ class StoreFollower:
     def news(self) -> Iterator[JudgedSample]:
         """Yield the samples that were judged since the last call, and then update `waiting` and `playing`."""
         for offset, raw in self._samples.new_lines():
+            if (named := _key_of(raw)) is not None and not self._covers(named):
+                continue
             try:
                 one = decode_judged(raw)
             except ValueError:

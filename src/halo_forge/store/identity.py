@@ -13,11 +13,15 @@ from typing import Any
 
 from halo_forge.errors import StoreError
 from halo_forge.store.files import RunFiles
+from halo_forge.store.lines import Times
 from halo_forge.types import JSONObject
 
 _SHOWN_DIFFERENCES = 12
 _SHOWN_CHARACTERS = 80
 _ABSENT = object()
+
+EARLIER_TIMES = "earlier_times"
+"""A key that is no setting: the times of episodes that were continued, whose earlier samples are gone."""
 
 Reconcile = Callable[[RunFiles, JSONObject, JSONObject], JSONObject]
 """Called as ``(files, stored, requested)``; returns the run's new identity, or raises `StoreError` if runs differ."""
@@ -46,6 +50,11 @@ def resumed_identity(files: RunFiles, requested: JSONObject, reconcile: Reconcil
                 "keep it aside with --fresh, or choose another --output"
             )
     return None
+
+
+def earlier_times(identity: JSONObject) -> list[Times]:
+    """The times that continued episodes took before, which belong to the run although no sample has them."""
+    return [Times(**times) for times in identity.get(EARLIER_TIMES, ())]
 
 
 def require_equal(files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:

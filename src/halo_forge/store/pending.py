@@ -25,7 +25,7 @@ class ProblemFacts:
     """
 
     id: str
-    hash: str
+    hash: str | None
     language: Language = Language.PYTHON
     any_language: bool = True
     category: str | None = None

@@ -15,6 +15,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 
+from halo_forge.episode import Ending, Episode
 from halo_forge.store import files as disk
 from halo_forge.store.files import RunFiles
 from halo_forge.store.lines import (
@@ -74,12 +75,19 @@ class StoredProgress:
         judged: samples with a verdict.
         waiting: samples that are generated but not judged.
         session: number of the next session.
+        endings: of the episodes among these samples.
     """
 
     judged: SampleKeys = field(default_factory=SampleKeys)
     waiting: SampleKeys = field(default_factory=SampleKeys)
     session: int = 0
     verdicts: VerdictIndex = field(default_factory=VerdictIndex)
+    endings: dict[SampleKey, Ending] = field(default_factory=dict)
+
+    def add_ending(self, key: SampleKey, episode: Episode | None) -> None:
+        """Record how a sample ended, if it is an episode."""
+        if episode is not None and episode.ending is not None:
+            self.endings[key] = episode.ending
 
     def skip_sessions(self, times: Times) -> None:
         """Raise the number of the next session (a start or resume of the run) above the session numbers in `times`."""
@@ -110,6 +118,7 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
             continue
         progress.skip_sessions(line.times)
         key = line.problem_id, line.index
+        progress.add_ending(key, line.episode)
         if line.outcome is Outcome.JUDGE_ERROR and line.error is not None:
             needs_rewrite = True  # the server gave no text that could be judged again, so it is asked again
         elif line.outcome is Outcome.JUDGE_ERROR:
@@ -122,6 +131,7 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
     for _, generated in decode_lines(files.generated, decode_generated):
         if generated is not None:
             progress.skip_sessions(generated.times)
+            progress.add_ending(generated.sample.key, generated.sample.episode)
             if generated.sample.key not in progress.judged and generated.sample.error is None:
                 progress.waiting.add(generated.sample.key)
     if unjudged := errors - progress.judged:

@@ -6,12 +6,19 @@ import json
 import threading
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
-from dataclasses import replace
+from dataclasses import asdict, replace
 from pathlib import Path
 
 from halo_forge.store import files as disk
 from halo_forge.store.files import Appender, RunFiles
-from halo_forge.store.identity import Reconcile, read_identity, require_equal, resumed_identity
+from halo_forge.store.identity import (
+    EARLIER_TIMES,
+    Reconcile,
+    earlier_times,
+    read_identity,
+    require_equal,
+    resumed_identity,
+)
 from halo_forge.store.lines import (
     GeneratedSample,
     JudgedSample,
@@ -27,7 +34,7 @@ from halo_forge.store.lines import (
     read_samples_file,
 )
 from halo_forge.store.pending import PendingResult
-from halo_forge.store.refused import reopen_refused
+from halo_forge.store.reopening import Chooses, is_refused, reopen, stored_samples
 from halo_forge.store.resume import OnVerdict, StoredProgress, rename_waiting, requeue_judged, resume
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
 
@@ -50,6 +57,7 @@ class RunStore:
         files: the run's paths.
         identity: the identity as stored on disk.
         session: number of this session: one above the highest session that left a sample.
+        endings: how the episodes of earlier sessions ended.
         has_written_problems: whether this session has called `write_problems`.
     """
 
@@ -57,7 +65,10 @@ class RunStore:
         """Set up the store of a run that is already locked and read. Callers use `open`, which does both."""
         self.files = files
         self.identity = identity
+        for times in earlier_times(identity):
+            progress.skip_sessions(times)
         self.session = progress.session
+        self.endings = progress.endings
         self.has_written_problems = False
         self._lock = lock
         self._judged = progress.judged
@@ -83,6 +94,7 @@ class RunStore:
         rejudge: bool = False,
         renamed: Mapping[str, str] | None = None,
         retry_refused: bool = False,
+        continues: Chooses | None = None,
     ) -> RunStore:
         """Start the run whose result will be `output`, or resume it.
 
@@ -96,6 +108,8 @@ class RunStore:
             rejudge: judge all stored texts again. The old verdicts are kept in a backup.
             renamed: for `rejudge`, the new id of each problem whose id has changed.
             retry_refused: generate the samples again that a server refused. The identity needs the problems' hashes.
+            continues: chooses the episodes that have not ended under the new identity. The old result is kept in a
+                backup, with its samples.
 
         Raises:
             StoreError: another process has the run open, `output` belongs to a different run, or it cannot be written.
@@ -105,10 +119,10 @@ class RunStore:
         with disk.store_errors(output):
             files.refuse_other_kinds()
             output.parent.mkdir(parents=True, exist_ok=True)
-            lock, now = _claim(files, now, fresh, reconcile, rejudge, renamed or {})
+            lock, now = _claim(files, now, fresh, reconcile, rejudge, renamed or {}, continues)
             try:
                 if retry_refused:
-                    reopen_refused(files, now["problems"]["hashes"])
+                    reopen(files, now["problems"]["hashes"], is_refused)
                 return cls(files, lock, now, resume(files, on_verdict or (lambda *_: None)))
             except BaseException:
                 disk.unlock(lock)
@@ -316,7 +330,13 @@ class RunStore:
 
 
 def _claim(
-    files: RunFiles, identity: JSONObject, fresh: bool, reconcile: Reconcile, rejudge: bool, renamed: Mapping[str, str]
+    files: RunFiles,
+    identity: JSONObject,
+    fresh: bool,
+    reconcile: Reconcile,
+    rejudge: bool,
+    renamed: Mapping[str, str],
+    continues: Chooses | None,
 ) -> tuple[int, JSONObject]:
     """Lock the run and make sure that its identity is on disk. Returns the lock and the identity."""
     if not fresh:
@@ -338,10 +358,21 @@ def _claim(
                 rename_waiting(one, renamed)
         elif known == read_identity(files):
             return lock, known
+        if continues is not None:  # also before the new identity: under the old one, these episodes just end again
+            known = _continue_episodes(files, known, continues)
         return _replace_identity(files, known, lock), known
     except BaseException:
         disk.unlock(lock)
         raise
+
+
+def _continue_episodes(files: RunFiles, identity: JSONObject, continues: Chooses) -> JSONObject:
+    """Reopen the chosen episodes of a locked run. Returns `identity` with the times that they have taken."""
+    if next(stored_samples(files, continues), None) is None:
+        return identity
+    disk.back_up(files, [files.result], copied=[files.samples])
+    spans = reopen(files, identity["problems"]["hashes"], continues)
+    return {**identity, EARLIER_TIMES: [*identity.get(EARLIER_TIMES, ()), *map(asdict, spans.as_times())]}
 
 
 def _replace_identity(files: RunFiles, identity: JSONObject, lock: int) -> int:

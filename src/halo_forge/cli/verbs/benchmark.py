@@ -28,7 +28,7 @@ FIRST_RUN = """\
 RUN_HELP = f"""\
 Measure a model: sample programs, judge them, report pass@k.
 
-The programs are compiled and run in a sandbox.
+The programs are compiled and run in a sandbox. With --agent, and on SWE-bench, the model works in a shell.
 
 \b
 Examples:
@@ -38,12 +38,15 @@ Examples:
   halo-forge benchmark run --model org/model --engine vllm \\
       --engine-option tensor_parallel_size=2 --prompts humaneval
   halo-forge benchmark run --model http://localhost:8000/v1 -p humaneval
+  halo-forge benchmark run --model http://localhost:8000/v1 --agent \\
+      --prompts swe-bench-verified --limit 10
 
 A server is any with OpenAI's interface: vLLM, llama-server, SGLang, Ollama, hosted ones. If it hosts several models,
 append #NAME to its URL. --engine openai --model NAME asks the server at OPENAI_BASE_URL. The key is read from
 OPENAI_API_KEY.
 
-Run the same command again to resume a run that was stopped. Samples that exist are not generated again.
+Run the same command again to resume a run that was stopped. Samples that exist are not generated again. While it
+runs, benchmark report RESULT shows how far it is.
 
 Exit status: 0 every sample was judged, 2 a mistake in the command or its files, 3 something could not be judged,
 130 stopped.
@@ -228,16 +231,21 @@ class CompareOptions(Options):
 
 
 REPORT_HELP = """\
-Write a report of results: one HTML file.
+Show a result, also while its run is running or stopped.
 
-It needs no network, and shows several results side by side: pass@k with intervals, outcomes, categories, tokens and
-time, and every sample with its prompt, its code, what the compiler said, and how the output differs from what was
-expected. Samples are read from the files beside a result.
+Without options it prints the result, and lists the failed problems and the episodes that are being played. --show
+prints the samples or episodes of one problem.
 
-For a run of benchmark full it shows the cycles, the test before and after, and the loss.
+--html writes one file, which needs no network and shows several results side by side: pass@k with intervals,
+outcomes, categories, tokens and time, and every sample with its prompt, its code, what the compiler said, and how the
+output differs from what was expected. Samples are read from the files beside a result.
+
+For a run of benchmark full, --html shows the cycles, the test before and after, and the loss.
 
 \b
 Examples:
+  halo-forge benchmark report results/demo.json
+  halo-forge benchmark report results/demo.json --show HumanEval/3
   halo-forge benchmark report results/demo.json --html report.html
   halo-forge benchmark report results/full-smollm2-135m-demo --html r.html
   halo-forge benchmark report results/base.json results/rl.json --html r.html
@@ -250,6 +258,14 @@ class ReportOptions(Options):
     """The options of ``benchmark report``."""
 
     results: options.Results
+    show: Annotated[
+        str | None, typer.Option(metavar="ID", help="Print the samples or episodes of the problem with this id.")
+    ] = None
+    full: Annotated[bool, typer.Option("--full", help="With --show, print long outputs whole.")] = False
+    format_: Annotated[
+        OutputFormat | None,
+        typer.Option("--format", help="What to print.", show_default="table, unless a file is written"),
+    ] = None
     html: options.Html = None
     figures: options.Figures = None
     atif: Annotated[

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
@@ -40,6 +41,7 @@ _FORMAT_ERROR = {
     AgentFormat.TOOLS: "{{error}} Nothing was run. Call the tool `bash` with one argument, `command`.",
     AgentFormat.TEXT: "{{error}} Nothing was run. Reply with exactly one code block that starts with ```bash.",
 }
+_STEP_WORD = r"(?:steps?|turns?|commands?|actions?|replies|responses|calls|iterations|rounds)\b"
 # A longer fence may enclose a shorter one, as in Markdown.
 _BLOCK = r"(?m)^ {0,3}(`{3,})(?:bash|sh|shell)[ \t]*\r?\n(.*?)\n {0,3}\1[ \t]*\r?$"
 
@@ -118,6 +120,17 @@ class AgentConfig:
             return _compiled(template).render({**self.variables, **variables})
         except Exception as error:  # an expression in a template may raise anything
             raise UserError(f"a template of --agent-config fails: {first_line(error)}; correct it") from error
+
+    def names_limit(self, max_steps: int | None, system_prompt: str | None = None) -> bool:
+        """Whether a template, or the user's `system_prompt`, seems to tell the model its step limit."""
+        system = self.system_template if system_prompt is None else system_prompt
+        templates = (self.task_template, self.observation_template, self.format_error_template, self.timeout_template)
+        prompts = "\n".join(filter(None, (system, *templates)))
+        patterns = [r"\bstep_limit\b"]  # the variable of mini-swe-agent
+        for limit in {max_steps, self.max_steps} - {None}:
+            patterns.append(rf"\b{limit}[ -](?:\w+ )?{_STEP_WORD}")  # at most 40 shell commands
+            patterns.append(rf"{_STEP_WORD}(?: limit| budget)[^\d\n]{{0,12}}{limit}\b")  # the step limit is 40
+        return re.search("|".join(patterns), prompts, re.IGNORECASE) is not None
 
     def observation(self, command: str, result: CommandResult, **variables: object) -> str:
         """The message that tells the model the result of a command."""

@@ -10,12 +10,12 @@ import hashlib
 import logging
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
+from halo_forge.episode import AgentFormat, Call, Ending, Episode, EpisodeProgress, Step
 from halo_forge.errors import JudgeError
 from halo_forge.models.base import SamplingSettings, sample_seed
 from halo_forge.models.messages import SEED_SPACE, Prompt, Reply, Request
@@ -32,7 +32,7 @@ _log = logging.getLogger(__name__)
 
 _CONTEXT_SLACK = 4  # engines may stop this many tokens before the end of their context
 _MESSAGE_TOKENS = 32  # the most that a chat template adds to a message
-_CAN_CONTINUE = (Ending.REFUSED,)  # after these endings, a sample keeps what its server wants back
+_CAN_CONTINUE = (Ending.REFUSED, Ending.STEP_LIMIT)  # after these endings, a sample keeps what its server wants back
 
 
 class Shell(Protocol):
@@ -70,6 +70,7 @@ class Agent:
     Attributes:
         context: the tokens that a conversation may have, if that is known.
         busy: limits how many episodes set up a workspace or run a command at once, because each needs memory.
+        on_progress: is told how far an episode is, when it starts and after each reply and command.
     """
 
     config: AgentConfig
@@ -79,11 +80,13 @@ class Agent:
     log: StepLog
     context: int | None
     busy: threading.Semaphore
+    on_progress: Callable[[EpisodeProgress], None] = lambda progress: None
 
     def play(self, ask: Ask, problem: Problem, index: int, lane: int) -> Sample:
         """Play an episode, or the rest of it. If the server or the sandbox fails, the sample has only an error."""
         config = self.config
         player = _Player(self, problem, index, lane)
+        player.report_progress()
         try:
             with ExitStack() as stack:
                 with self.busy:
@@ -249,10 +252,18 @@ class _Player:
     def _store_last_step(self) -> None:
         steps = self._episode.steps
         self._agent.log.add(self._problem, self._index, len(steps) - 1, steps[-1])
+        self.report_progress()
+
+    def report_progress(self) -> None:
+        steps = self._episode.steps
+        tokens = sum(step.n_tokens or 0 for step in steps)
+        command = next((step.last_command for step in reversed(steps) if step.calls), None)
+        self._agent.on_progress(EpisodeProgress(self._problem.id, self._index, len(steps), tokens, command))
 
     def sample(self, ending: Ending | None, answer: Answer) -> Sample:
         """The episode so far as a sample."""
-        steps = self._episode.steps if ending in _CAN_CONTINUE else tuple(map(without_echo, self._episode.steps))
+        keeps_echo = ending in _CAN_CONTINUE
+        steps = self._episode.steps if keeps_echo else tuple(map(without_echo, self._episode.steps))
         finish = FinishReason.FILTERED if ending is Ending.FILTERED else FinishReason.STOP
         anomalies = {Anomaly(name) for step in steps for name in step.anomalies} - {Anomaly.CONTEXT_FULL}
         of_other_model = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
@@ -273,7 +284,7 @@ class _Player:
             seed=self._seed(),
             model=next(of_other_model, None) or next((step.model for step in steps if step.model), None),
             anomalies=tuple(sorted(anomalies)) or None,
-            episode=replace(self._episode, steps=steps, ending=ending, left_out=answer.left_out),
+            episode=replace(self._episode, steps=steps, ending=ending, left_out=answer.left_out, keeps_echo=keeps_echo),
         )
 
 

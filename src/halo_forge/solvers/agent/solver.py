@@ -60,7 +60,7 @@ class AgentSolver:
         store = session.store
         is_new_run = not (store.judged_keys or store.waiting_keys)
         with contextlib.closing(StepLog(store.files.steps, store.has_answer)) as log:
-            agent = Agent(config, self.agent, engine.settings, workspaces, log, context, busy)
+            agent = Agent(config, self.agent, engine.settings, workspaces, log, context, busy, session.on_episode)
             yield Lanes(engine, agent.play, min(lanes, session.samples), on_reply, is_new_run=is_new_run)
 
     @property

@@ -42,6 +42,7 @@ class LocalSolution:
         self.gone: str | None = None
         self.signal: int | None = None
         self.missed: str | None = None
+        self.last_call = None  # the tests call the solution directly
         self.was_used = self.is_collecting = False
 
     @staticmethod

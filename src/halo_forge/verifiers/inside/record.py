@@ -11,6 +11,7 @@ from json import dumps
 from .exceptions import MAX_DETAIL_CHARS
 from .names import SOLUTION_MODULE
 from .peer import OtherSideGone
+from .returned import describe_call
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
@@ -161,8 +162,21 @@ class Record:
             detail = exception
         else:
             outcome, exception = "wrong_answer", exception_text(error)
-            detail = line + exception
+            detail = line + exception + self._returned(error, line)
         return outcome, detail, {"line": line.strip()[:MAX_DETAIL_CHARS], "exception": exception[:MAX_DETAIL_CHARS]}
+
+    def _returned(self, error: BaseException, line: str) -> str:
+        """A line with the solution's latest value, after a failed ``assert``. Other failures word their own values.
+
+        It goes only into the detail, because the arguments belong to the tests, which feedback may have to hide.
+        """
+        last_call = self.tester.last_call
+        if last_call is None or type(error) is not AssertionError or (error.args and not line.startswith("assert")):
+            return ""
+        try:
+            return f"\n{describe_call(*last_call)}"
+        except (MemoryError, RuntimeError):  # near a limit, or a thread of the tests changed the value
+            return ""
 
     def _end(self) -> tuple[str, str]:
         """The outcome and the detail if the first failure is that the solution's process ended."""

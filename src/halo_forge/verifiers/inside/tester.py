@@ -40,6 +40,8 @@ class Tester(Peer):
             was none. It depends only on what the tests do and name, so that a solution can't cause it on purpose.
         names: the names of the suite.
         stand_ins: the values and proxies that the suite has taken from the solution, by name.
+        last_call: the arguments and the value of the latest call that returned. The arguments are ``None`` if the call
+            changed them, or had keywords.
     """
 
     def __init__(self, reader: int, writer: int, wait_for_exit: WaitForExit) -> None:
@@ -58,6 +60,8 @@ class Tester(Peer):
         self.missed: str | None = None
         self.names: Names
         self.stand_ins: dict[str, Any] = {}
+        self.last_call: tuple[tuple[Any, ...] | None, Any] | None = None
+        self._changed_arguments = False
 
     def receive(self) -> dict[str, Any]:
         """The next message from the candidate.
@@ -92,13 +96,19 @@ class Tester(Peer):
 
     def ask(self, operation: str, number: int, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         self.was_used = self.was_used or not self.is_collecting
-        return super().ask(operation, number, args, kwargs)
+        if operation != "call":
+            return super().ask(operation, number, args, kwargs)
+        self.last_call = None  # if this call raises, and so that a large value is freed before the next one arrives
+        value = super().ask(operation, number, args, kwargs)
+        self.last_call = (None if kwargs or self._changed_arguments else args, value)
+        return value
 
     def read_answer(self, answer: dict[str, Any], given: list[Any]) -> Any:
         """Return the value in a reply from the solution's process, or raise the exception that it reports.
 
         A malformed reply raises `OtherSideGone`, as if that process had ended.
         """
+        self._changed_arguments = "changed" in answer
         try:
             return super().read_answer(answer, given)
         except OtherSideGone:

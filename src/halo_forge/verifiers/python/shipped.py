@@ -45,6 +45,7 @@ _MODULES = (
     "repository",
     "repository_peers",
     "repository_tests",
+    "returned",
     "serving",
     "source",
     "splicing",

@@ -1,0 +1,77 @@
+"""Prints stored results to standard output: one result, one problem of it, or a comparison."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+
+from halo_forge._util.privacy import without_home
+from halo_forge.cli.terminal import err, note, out, program
+from halo_forge.comparison import Comparison, Leaderboard
+from halo_forge.report import comparison_formats, comparison_terminal, leaderboard_formats, leaderboard_terminal
+from halo_forge.report.comparison_terminal import gate_texts
+from halo_forge.report.samples_terminal import ProblemView, overview_parts
+from halo_forge.report.terminal import render
+from halo_forge.result import Result
+from halo_forge.results.inspecting import Overview, overview_of, samples_of
+from halo_forge.store.lines import encode_document
+
+_UNBOUNDED = 10_000  # columns
+
+
+def print_result(result: Result, overview: Overview | None = None) -> None:
+    """Print a result as its run does, and then the problems that are worth a look."""
+    console = out()
+    overview = overview or overview_of(result)
+    console.print(render(result))
+    for part in overview_parts(result, overview, console.width):
+        console.print(part)
+    failed = (min(problems) for problems in sorted(overview.failed.values(), key=len, reverse=True))
+    playing = (episode.problem_id for episode in overview.playing)
+    if (example := next(failed, None) or next(playing, None)) is not None:
+        command = f"{program()} benchmark report {shlex.quote(result.path)} --show {shlex.quote(example)}"
+        console.print(f"\nnext     look at one problem\n         {command}", soft_wrap=True)
+
+
+def print_problem(results: Sequence[Result], problem_id: str, *, is_full: bool) -> None:
+    """Print the samples that each result has of one problem."""
+    view = ProblemView(is_full=is_full)
+    found = [(result, samples_of(result, problem_id)) for result in results]  # an error comes before any output
+    for position, (result, problem) in enumerate(found):
+        if position:
+            out().print()
+        for line in view.lines(result, problem):
+            out().print(line, soft_wrap=True)
+
+
+def as_text(comparison: Comparison | Leaderboard, output_format: str) -> str:
+    formats = leaderboard_formats if isinstance(comparison, Leaderboard) else comparison_formats
+    written = getattr(formats, f"to_{output_format}")(comparison)
+    return without_home(written) if isinstance(written, str) else encode_document(written).decode()
+
+
+def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -> None:
+    """Print to standard output, as a table or in another format."""
+    console = out()
+    if output_format == "table":
+        console.print()
+        if not console.is_terminal:
+            console.width = _UNBOUNDED  # a pipe or a file has no width
+        if isinstance(comparison, Leaderboard):
+            shown = leaderboard_terminal.render(comparison, console)
+        else:
+            shown = comparison_terminal.render(comparison, console)
+        console.print(shown, soft_wrap=not console.is_terminal)
+        console.print()
+        return
+    console.file.write(as_text(comparison, output_format))
+    console.file.flush()
+    if not console.is_terminal:  # the output went to a file, so the log would not say why the job failed
+        for outcome in gate_texts(comparison):
+            err().print(outcome, soft_wrap=True)
+    if output_format == "csv" and isinstance(comparison, Leaderboard):  # it has no place for them
+        for line in comparison.remarks:
+            note(f"note: {line}")
+    for line in comparison.forced:
+        err().print("forced: ", end="", style="bold red")
+        err().print(line, soft_wrap=True)

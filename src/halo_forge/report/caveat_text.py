@@ -1,0 +1,112 @@
+"""Decides how loudly each caveat is shown. The result file and the JSON formats always have all of them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import IntEnum
+from typing import NamedTuple
+
+from rich.text import Text
+
+from halo_forge.comparison import Comparison, Leaderboard
+from halo_forge.comparison.types import caveat_lines
+from halo_forge.types import Caveat
+
+
+class Severity(IntEnum):
+    """What a caveat means for the score, the most serious first."""
+
+    FAULT = 0  # the number is wrong or incomplete
+    WARNING = 1  # the number is right for these settings, and others may give a different one
+    NOTE = 2  # what a pass proves
+
+
+_FAULTS = frozenset(
+    {
+        "unfinished",
+        "incomplete",
+        "not_judged",
+        "unjudgeable",
+        "other_model",
+        "needs_one_process",
+        "prompt_cut",
+        "perhaps_drafts",
+        "no_tests",
+        "idle_tests",
+        "missing_package",
+        "old_compiler",
+    }
+)
+_WHAT_A_PASS_PROVES = {
+    "in_process": "the tests ran in one process with the model's code, so a model that cheats could forge a pass",
+    "not_official_images": "the tests did not run in SWE-bench's official images (docs/reference/swe-bench.md)",
+}
+_STYLES = {Severity.FAULT: "bold red", Severity.WARNING: "yellow", Severity.NOTE: "dim"}
+
+
+class CaveatLine(NamedTuple):
+    """A sentence about a score."""
+
+    severity: Severity
+    sentence: str
+
+    @property
+    def label(self) -> str:
+        """The word before the sentence."""
+        return "note" if self.severity is Severity.NOTE else "WARNING"
+
+    def __str__(self) -> str:
+        return f"{self.label}: {self.sentence}"
+
+    def __rich__(self) -> Text:
+        return Text.assemble((f"{self.label}: ", _STYLES[self.severity]), self.sentence)
+
+
+def severity_of(caveat: Caveat) -> Severity:
+    """How serious a caveat is. Unknown kinds, such as those of plug-ins, are warnings."""
+    if caveat.kind in _WHAT_A_PASS_PROVES:
+        return Severity.NOTE
+    return Severity.FAULT if caveat.kind.removesuffix("_later") in _FAULTS else Severity.WARNING
+
+
+def ending_of(caveat: Caveat) -> str | None:
+    """The ending of the episodes that a caveat counts; ``None`` for other caveats. A table of endings replaces it."""
+    return caveat.kind.removeprefix("agent_") if caveat.kind.startswith("agent_") else None
+
+
+def lines_of(caveats: Iterable[Caveat]) -> list[CaveatLine]:
+    """The lines for the caveats of one result, the most serious first."""
+    listed = list(caveats)
+    lines = [CaveatLine(severity_of(one), str(one)) for one in listed if one.kind not in _WHAT_A_PASS_PROVES]
+    return [*sorted(lines, key=lambda line: line.severity), *_note(listed)]
+
+
+def named_lines(caveats: Iterable[tuple[str, Caveat]]) -> list[CaveatLine]:
+    """The lines for the caveats of several results, each of which comes with its result's name."""
+    listed = list(caveats)
+    lines = [
+        CaveatLine(severity, sentence)
+        for severity in (Severity.FAULT, Severity.WARNING)
+        for sentence in caveat_lines((name, caveat) for name, caveat in listed if severity_of(caveat) is severity)
+    ]
+    return [*lines, *_note([caveat for _, caveat in listed])]
+
+
+def compared_lines(compared: Comparison | Leaderboard, *, has_endings: bool = False) -> list[CaveatLine]:
+    """The lines for the caveats of compared results. With `has_endings`, a table of endings shows the limits."""
+    return named_lines(
+        (name, caveat) for name, caveat in compared.named_caveats if not (has_endings and ending_of(caveat))
+    )
+
+
+def remark_line(remark: str) -> CaveatLine:
+    """The line for one of a comparison's remarks."""
+    sentence = remark.removeprefix("WARNING: ")
+    return CaveatLine(Severity.NOTE if sentence == remark else Severity.WARNING, sentence)
+
+
+def _note(caveats: list[Caveat]) -> list[CaveatLine]:
+    """One note on what a pass proves, however many results and reasons there are."""
+    kinds = {caveat.kind for caveat in caveats}
+    reasons = [reason for kind, reason in _WHAT_A_PASS_PROVES.items() if kind in kinds]
+    return [CaveatLine(Severity.NOTE, f"{'; '.join(reasons)}.")] if reasons else []

@@ -1,0 +1,190 @@
+"""Shows single samples at a terminal: the lists that lead to them, and all of one problem for ``--show``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from rich.console import RenderableType
+from rich.text import Text
+
+from halo_forge.episode import Call, EpisodeProgress, Step
+from halo_forge.errors import pluralise
+from halo_forge.report.escaping import printable
+from halo_forge.report.numbers import format_count
+from halo_forge.report.terminal import OUTCOME_STYLES, format_seconds, plain_table
+from halo_forge.result import Result, RunState
+from halo_forge.results.inspecting import Overview, ProblemSamples
+from halo_forge.store import JudgedSample
+from halo_forge.types import FinishReason, Outcome, Sample, Verdict
+
+_LISTED_IDS = 5
+_LISTED_EPISODES = 32  # as many as a run plays at once by default
+_NAME_CHARS = 34
+_KEPT_LINES = 10  # at each end of a long text
+_LINE_CHARS = 400
+
+
+def playing_lines(episodes: Sequence[EpisodeProgress], width: int, most: int) -> list[Text]:
+    """A line of at most `width` characters for each episode, the longest episodes first. At most `most` are listed."""
+    shown = sorted(episodes, key=lambda episode: -episode.steps)[:most]
+    names = [_episode_name(episode) for episode in shown]
+    name_width = max(map(len, names))
+    lines = []
+    for name, episode in zip(names, shown, strict=True):
+        command = printable(" ".join((episode.last_command or "").split()))
+        effort = f"step {episode.steps:<3} {format_count(episode.tokens):>5} tokens"
+        line = Text.assemble(f"{name:<{name_width}}  {effort}  ", (command and f"$ {command}", "dim"))
+        line.truncate(width, overflow="ellipsis")
+        lines.append(line)
+    if len(episodes) > most:
+        lines.append(Text(f"and {len(episodes) - most} more", "dim"))
+    return lines
+
+
+def _episode_name(episode: EpisodeProgress) -> str:
+    name = printable(episode.problem_id)
+    if len(name) > _NAME_CHARS:  # ids mostly differ at their end
+        name = f"…{name[1 - _NAME_CHARS :]}"
+    return f"{name} #{episode.index}" if episode.index else name
+
+
+def overview_parts(result: Result, overview: Overview, width: int) -> Iterator[RenderableType]:
+    """The episodes that have not ended, and the ids of some failures of each kind."""
+    if overview.playing:
+        state = "being played" if _is_running(result) else "interrupted"
+        yield Text(f"\n{pluralise(len(overview.playing), 'episode')} {state}", "dim")
+        yield from playing_lines(overview.playing, width, _LISTED_EPISODES)
+    if not overview.failed:
+        return
+    has_endings = any(ending is not None for _, ending in overview.failed)
+    table = plain_table("not passed", *(["ending"] if has_endings else []), "", "problems")
+    table.columns[-2].justify = "right"
+    table.columns[-1].overflow = "fold"
+    for (outcome, ending), problems in sorted(overview.failed.items(), key=lambda item: -len(item[1])):
+        ids = sorted(set(problems))
+        listed = ", ".join(ids[:_LISTED_IDS]) + (", …" if len(ids) > _LISTED_IDS else "")
+        endings = [ending or ""] if has_endings else []
+        table.add_row(Text(outcome.value, OUTCOME_STYLES[outcome]), *endings, str(len(problems)), listed)
+    yield Text()
+    yield table
+
+
+def _is_running(result: Result) -> bool:
+    return result.unfinished is not None and result.unfinished.state is RunState.RUNNING
+
+
+class ProblemView:
+    """Words the samples of one problem. Each verdict comes last, where a terminal leaves it in sight."""
+
+    def __init__(self, *, is_full: bool) -> None:
+        """Unless `is_full`, the middle of long prompts, thinking and outputs is left out."""
+        self._is_full = is_full
+
+    def lines(self, result: Result, problem: ProblemSamples) -> Iterator[Text]:
+        """The whole output, top to bottom."""
+        state = "" if result.unfinished is None else f" (unfinished: {result.unfinished})"
+        yield Text.assemble((problem.id, "bold"), f" in {result.path}{state}")
+        if problem.prompt is not None:
+            yield from self._section("prompt", self._shortened(problem.prompt))
+        for number, one in problem.judged:
+            yield from self._judged(one, number if result.most_tries > 1 else None)
+        for sample in problem.waiting:
+            yield _title(sample, None)
+            yield from self._sample(sample)
+            yield Text("\nnot judged yet", "bold")
+        for index, steps in problem.playing.items():
+            state = "being played" if _is_running(result) else "interrupted"
+            yield Text(f"\n── episode {index}: {state}, {pluralise(len(steps), 'step')} so far", "bold")
+            yield from self._steps(steps, "still running" if _is_running(result) else "interrupted")
+        if not (problem.judged or problem.waiting or problem.playing):
+            yield Text("\nThe run has no reply of the model for this problem yet.")
+
+    def _judged(self, one: JudgedSample, try_number: int | None) -> Iterator[Text]:
+        yield _title(one.sample, try_number)
+        if one.sample.feedback is not None:
+            yield from self._section("feedback", self._shortened(one.sample.feedback))
+        yield from self._sample(one.sample)
+        yield _verdict_line(one.verdict)
+        if one.verdict.detail.strip():
+            yield _indented(one.verdict.detail)
+        if one.verdict.stdout:
+            yield from self._section("its output", self._shortened(one.verdict.stdout))
+
+    def _sample(self, sample: Sample) -> Iterator[Text]:
+        if sample.episode is not None:
+            yield from self._steps(sample.episode.steps, "no output is stored")
+            yield from self._section("changes", sample.text or "(none)")
+        else:
+            if sample.reasoning:
+                yield from self._section("thinking", self._shortened(sample.reasoning))
+            yield from self._section("answer", sample.text or "(empty)")
+        if sample.refusal is not None:
+            yield from self._section("the server refused", sample.refusal)
+
+    def _steps(self, steps: Sequence[Step], without_output: str) -> Iterator[Text]:
+        for number, step in enumerate(steps, 1):
+            facts = [] if step.n_tokens is None else [pluralise(step.n_tokens, "token")]
+            facts += [] if step.duration_s is None else [format_seconds(step.duration_s)]
+            facts += ["cut at the token limit"] if step.is_cut else []
+            yield Text.assemble((f"\nstep {number}", "bold"), (f"  {', '.join(facts)}", "dim"))
+            if step.reasoning:
+                yield _indented(f"thinking: {self._shortened(step.reasoning)}", "dim italic")
+            if step.text.strip():
+                yield _indented(self._shortened(step.text))
+            if step.format_error is not None:
+                yield _indented(f"format error: {self._shortened(step.format_error)}", "yellow")
+            for call in step.calls:
+                yield from self._call(call, without_output)
+
+    def _call(self, call: Call, without_output: str) -> Iterator[Text]:
+        yield _indented(f"$ {self._shortened(call.shown)}", "cyan")
+        if call.output is not None:
+            yield _indented(self._shortened(call.output), depth=2)
+        else:  # only a command that submits has an exit status and no output
+            yield _indented(f"({without_output if call.exit_code is None else 'submitted'})", "dim", depth=2)
+
+    @staticmethod
+    def _section(title: str, text: str) -> Iterator[Text]:
+        yield Text(f"\n{title}", "bold")
+        yield _indented(text)
+
+    def _shortened(self, text: str) -> str:
+        if self._is_full:
+            return text
+        lines = text.strip("\n").split("\n")
+        if (left_out := len(lines) - 2 * _KEPT_LINES) > 1:
+            lines[_KEPT_LINES:-_KEPT_LINES] = [f"[{left_out:,} lines left out; --full shows them]"]
+        return "\n".join(map(_shortened_line, lines))
+
+
+def _shortened_line(line: str) -> str:
+    if len(line) <= 2 * _LINE_CHARS:
+        return line
+    left_out = f"[{len(line) - _LINE_CHARS:,} characters left out; --full shows them]"
+    return f"{line[: _LINE_CHARS // 2]} {left_out} {line[-_LINE_CHARS // 2 :]}"
+
+
+def _indented(text: str, style: str = "", depth: int = 1) -> Text:
+    """Indent every line, so that no output of a program looks like one of our own lines."""
+    return Text("\n".join("  " * depth + line for line in text.strip("\n").split("\n")), style)
+
+
+def _title(sample: Sample, try_number: int | None) -> Text:
+    episode = sample.episode
+    name = f"{'sample' if episode is None else 'episode'} {sample.index}"
+    if try_number is not None:
+        name += f", try {try_number}"
+    facts = []
+    if episode is not None:
+        facts += [episode.ending or "interrupted", pluralise(len(episode.steps), "step")]
+    if sample.n_tokens is not None:
+        facts.append(f"{sample.n_tokens:,} tokens")
+    if sample.finish_reason is FinishReason.LENGTH:
+        facts.append("cut at the token limit")
+    return Text(f"\n── {name}: {', '.join(facts)}".removesuffix(": "), "bold")
+
+
+def _verdict_line(verdict: Verdict) -> Text:
+    has_count = verdict.tests_total is not None and verdict.outcome is not Outcome.JUDGE_ERROR
+    tests = f", {verdict.tests_passed} of {pluralise(verdict.tests_total or 0, 'test')} passed" if has_count else ""
+    return Text.assemble(("\nverdict: ", "bold"), (verdict.outcome.value, OUTCOME_STYLES[verdict.outcome]), tests)

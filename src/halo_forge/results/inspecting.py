@@ -1,0 +1,118 @@
+"""Reads what a person wants to see of one run, finished or not: where its failures are, and one problem's samples."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from halo_forge.episode import Ending, EpisodeProgress, Step
+from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
+from halo_forge.result import Result
+from halo_forge.results.beside import stored_problems
+from halo_forge.results.unfinished import Restart, RunWatch
+from halo_forge.store import JudgedSample, RunFiles, Scope
+from halo_forge.store.following import StoreFollower
+from halo_forge.store.tries import read_tries
+from halo_forge.types import Outcome, Sample
+
+
+@dataclass(slots=True)
+class Overview:
+    """Which problems of a run are worth a look.
+
+    Attributes:
+        failed: the problem of each sample that did not pass, by its outcome and by its episode's ending.
+        playing: the episodes that have a step and no ending.
+    """
+
+    failed: dict[tuple[Outcome, Ending | None], list[str]] = field(default_factory=dict)
+    playing: tuple[EpisodeProgress, ...] = ()
+
+    def add(self, news: Iterable[Restart | JudgedSample]) -> None:
+        """Record the failures among newly read samples."""
+        for one in news:
+            if isinstance(one, Restart):
+                self.failed.clear()
+            elif not one.verdict.passed:
+                ending = None if one.sample.episode is None else one.sample.episode.ending
+                self.failed.setdefault((one.verdict.outcome, ending), []).append(one.sample.problem_id)
+
+
+def overview_of_unfinished(files: RunFiles) -> tuple[Result, Overview]:
+    """The result so far of a running or stopped run, and its overview, both from one reading."""
+    watch, overview = RunWatch(files), Overview()
+    overview.add(watch.news())
+    overview.playing = tuple(watch.store.playing.values())
+    return watch.result(), overview
+
+
+def overview_of(result: Result) -> Overview:
+    """The overview of a result file. It is empty if the samples are not beside the file."""
+    overview, files = Overview(), _files(result)
+    problems = {*(result.problems or ()), *stored_problems(files, [])}
+    follower = StoreFollower(files, Scope(problems, result.setting("samples")).has)
+    try:
+        overview.add(follower.news())
+    except OSError:
+        return Overview()
+    overview.playing = tuple(follower.playing.values())
+    return overview
+
+
+@dataclass(frozen=True, slots=True)
+class ProblemSamples:
+    """All that a run has stored about one problem. Each collection is in the order of the samples' indices.
+
+    Attributes:
+        prompt: ``None`` if the run has not stored it.
+        judged: each sample's tries, with their numbers.
+        waiting: the samples that have no verdict yet.
+        playing: the steps so far of each episode that has not ended, by its index.
+    """
+
+    id: str
+    prompt: str | None
+    judged: list[tuple[int, JudgedSample]]
+    waiting: list[Sample]
+    playing: dict[int, tuple[Step, ...]]
+
+
+def samples_of(result: Result, problem_id: str) -> ProblemSamples:
+    """Read the samples of one problem of `result`.
+
+    Raises:
+        UserError: the run has no such problem, or its samples are not beside the result.
+    """
+    files = _files(result)
+    if result.unfinished is None and not files.samples.exists():
+        raise ResultFileError(f"--show: the samples of {quote_path(result.path)} are not beside it; copy all its files")
+    problems = stored_problems(files, [])
+    follower = StoreFollower(files, Scope({problem_id}, result.setting("samples")).has)
+    try:
+        first = list(follower.news())
+        waiting = [sample for key in sorted(follower.waiting) if (sample := follower.waiting_sample(key)) is not None]
+        playing = {key[1]: follower.steps(key) for key in sorted(follower.playing)}
+    except OSError as error:
+        raise ResultFileError(f"{quote_path(str(error.filename))}: cannot be read: {error.strerror}") from None
+    known = [*problems, *(result.problems or ())]
+    if problem_id not in known and not (first or waiting or playing):
+        raise _no_such_problem(result, problem_id, known)
+    tries = read_tries(files, result.feedback, result.most_tries, first)
+    judged = sorted(tries, key=lambda one: (one[1].sample.index, one[0]))
+    prompt = problems[problem_id].prompt if problem_id in problems else None
+    return ProblemSamples(problem_id, prompt, judged, waiting, playing)
+
+
+def _no_such_problem(result: Result, problem_id: str, known: list[str]) -> UserError:
+    near = closest(problem_id, known)
+    advice = "benchmark report without --show lists ids"
+    if near is not None:
+        advice = f"did you mean {quote(near)}?"
+    elif known:
+        advice = f"its ids look like {quote(known[0])}"
+    return UserError(f"--show {quote(problem_id)}: {quote_path(result.path)} has no such problem; {advice}")
+
+
+def _files(result: Result) -> RunFiles:
+    return RunFiles.of(Path(result.path.removesuffix(".samples.jsonl")))

@@ -1,0 +1,75 @@
+"""Words what a solution has returned, for the detail of a failed assertion.
+
+No code of the solution or of the tests runs here, and the work is bounded. So describing a value changes no verdict.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, OrderedDict, defaultdict, deque
+from itertools import islice
+
+TYPE_CHECKING = False  # importing typing takes longer than everything this module does
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from typing import Any
+
+_MAX_CHARS = 300
+_MAX_INT_BITS = 1000
+_MAX_DEPTH = 20
+_BRACKETS: dict[type, tuple[str, str]] = {
+    list: ("[", "]"),
+    tuple: ("(", ")"),
+    set: ("{", "}"),
+    dict: ("{", "}"),
+    frozenset: ("frozenset({", "})"),
+    deque: ("deque([", "])"),
+    **{kind: (kind.__name__ + "({", "})") for kind in (Counter, OrderedDict, defaultdict)},
+}
+
+
+def describe_call(args: tuple[Any, ...] | None, value: Any) -> str:
+    """The line for a call that returned `value`. `args` is ``None`` if the arguments are not known."""
+    given = "" if not args else f", with ({_shown(list(args))[1:].removesuffix(']')}),"
+    return f"the last call of the solution{given} returned {_shown(value)}"
+
+
+def _shown(value: Any) -> str:
+    text = ""
+    for piece in _pieces(value, 0):
+        text += piece
+        if len(text) > _MAX_CHARS:
+            return text[:_MAX_CHARS] + "…"
+    return text
+
+
+def _pieces(value: Any, depth: int) -> Iterator[str]:
+    """The parts of a value's `repr`. Only exact built-in types are opened, because other classes may run any code."""
+    kind = type(value)
+    if kind is str or kind is bytes:
+        yield repr(value[: _MAX_CHARS + 1])
+    elif kind is int and value.bit_length() > _MAX_INT_BITS:
+        yield f"<an integer of {value.bit_length()} bits>"
+    elif value is None or kind in (bool, int, float, complex):
+        yield repr(value)
+    elif kind not in _BRACKETS:
+        yield "<an object>" if kind.__name__ == "Remote" else f"<{kind.__name__}>"
+    elif kind is set and not value:
+        yield "set()"
+    elif depth > _MAX_DEPTH:
+        yield "…"
+    else:
+        opening, closing = _BRACKETS[kind]
+        yield opening
+        yield from _items(value, depth + 1)
+        yield "," + closing if kind is tuple and len(value) == 1 else closing
+
+
+def _items(container: Any, depth: int) -> Iterator[str]:
+    is_mapping = isinstance(container, dict)
+    for position, item in enumerate(islice(container.items() if is_mapping else container, _MAX_CHARS)):
+        if position:
+            yield ", "
+        if is_mapping:
+            yield from _pieces(item[0], depth)
+            yield ": "
+        yield from _pieces(item[1] if is_mapping else item, depth)
