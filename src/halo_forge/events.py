@@ -82,6 +82,7 @@ class Progress:
         total: samples that the run will have when it is complete.
         generated: ``None`` if this session generates nothing.
         is_busy: whether judging waits for other work on the machine.
+        activities: what is being cloned, built, installed or checked, so that a problem can be judged.
         try_number: the current try. In a later try, all counts cover only the samples that get that try.
         steps: the replies that an agent has got in this session.
         playing: the episodes that are being played, in the order in which they started.
@@ -98,6 +99,7 @@ class Progress:
     is_busy: bool
     try_number: int = 1
     steps: int = 0
+    activities: tuple[str, ...] = ()
     playing: tuple[EpisodeProgress, ...] = ()
     endings: tuple[tuple[Ending, int], ...] = ()
 

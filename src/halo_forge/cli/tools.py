@@ -122,7 +122,7 @@ def _check_verifier(name: str, context: JudgeContext) -> list[VerifierCheck]:
 
 
 def run_doctor(options: DoctorOptions) -> int:
-    """Print each check as it ends, then how to fix the rest. Returns the exit status, which is 1 if there is no sandbox."""
+    """Print each check as it ends, then how to fix what is missing. Returns the exit status: 1 without a sandbox."""
     if options.cluster is not None:
         from halo_forge.cli.cluster import run_cluster_doctor
 

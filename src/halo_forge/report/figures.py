@@ -9,6 +9,7 @@ import io
 import textwrap
 import warnings
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from halo_forge.comparison import Comparison, Leaderboard
@@ -67,15 +68,17 @@ def figures(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvid
     names = [result.name for result in results]
     parts = list(comparison.benchmarks.items()) if isinstance(comparison, Leaderboard) else [("", comparison)]
     fonts = _fonts_for("".join([*names, *(benchmark for benchmark, _ in parts)]))
+    unfinished = dict.fromkeys(name for _, part in parts for name in part.unfinished)
+    files = partial(_files, title=_label(f"UNFINISHED: {', '.join(unfinished)}") if unfinished else "")
     with matplotlib.rc_context({**_SETTINGS, "font.family": fonts}):
         for number, (benchmark, part) in enumerate(parts, 1):
             if drawn := [curve for curve in curves(part) if curve.points]:
-                yield from _files(f"pass_at_k_{number}" if benchmark else "pass_at_k", _curves(drawn, names, benchmark))
+                yield from files(f"pass_at_k_{number}" if benchmark else "pass_at_k", _curves(drawn, names, benchmark))
         if bars := outcome_bars(results, evidences):
-            yield from _files("outcomes", _outcomes(bars))
+            yield from files("outcomes", _outcomes(bars))
         for one in comparison.trade_offs:
             if one.is_a_choice:
-                yield from _files(f"score_by_{one.resource.key}", _trade_off(one, names, score_title(comparison)))
+                yield from files(f"score_by_{one.resource.key}", _trade_off(one, names, score_title(comparison)))
 
 
 def _fonts_for(text: str) -> list[str]:
@@ -187,7 +190,9 @@ def _axes(height: float) -> tuple[Figure, Axes]:
     return figure, axes
 
 
-def _files(name: str, figure: Figure) -> Iterator[tuple[str, bytes]]:
+def _files(name: str, figure: Figure, title: str) -> Iterator[tuple[str, bytes]]:
+    if title:
+        figure.axes[0].set_title(f"{figure.axes[0].get_title()}\n{title}".strip())
     for extension, metadata in (("svg", {"Date": None}), ("png", {"Software": None})):
         content = io.BytesIO()
         with warnings.catch_warnings():

@@ -46,6 +46,7 @@ class Counts:
         tokens: tokens that this session generated.
         steps: replies that an agent got in this session.
         is_busy: whether judging waits for other work on the machine.
+        activities: what is being set up for judging now, in words.
         try_number: the try that is being counted, from 1.
         endings: of the episodes so far, including those of earlier sessions.
     """
@@ -62,6 +63,7 @@ class Counts:
     steps: int = 0
     last_sample_at: float | None = None
     is_busy: Callable[[], bool] = lambda: False
+    activities: Callable[[], tuple[str, ...]] = tuple
     judged_at_last_sample: int = 0  # `judged_now` when the last sample was generated
     started: float = field(default_factory=time.monotonic)
     endings: Counter[Ending] = field(default_factory=Counter)
@@ -173,6 +175,7 @@ class Counts:
             tokens_per_second=self.tokens_per_second,
             seconds_left=self.seconds_left,
             is_busy=self.is_busy(),
+            activities=self.activities(),
             try_number=self.try_number,
             steps=self.steps,
             playing=playing,

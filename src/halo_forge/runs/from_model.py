@@ -39,6 +39,7 @@ from halo_forge.runs.resume import check_resumable, open_run
 from halo_forge.runs.solvers import choose_solver
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import LaterTries
+from halo_forge.runs.typical import with_typical
 from halo_forge.solvers.base import Session
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
@@ -175,7 +176,8 @@ class FromModel:
             engine = engine_plan(self._engine)
         else:
             engine = EnginePlan(self._model.engine if isinstance(self._model, ModelSource) else "function")
-        return self.workload(problems).plan(f"{self._name} on {problems.name}", self.output, engine, stored)
+        workload = self.workload(problems)
+        return with_typical(workload.plan(f"{self._name} on {problems.name}", self.output, engine, stored), workload)
 
     def _to_reopen(self, files: RunFiles) -> Iterator[SampleKey]:
         """The stored samples that opening the run will take out of it."""
