@@ -5,8 +5,8 @@ from __future__ import annotations
 from functools import partial
 
 from halo_forge.cli import NOT_DONE
-from halo_forge.cli.printing import print_comparison
 from halo_forge.cli.planning import print_plan
+from halo_forge.cli.printing import print_comparison
 from halo_forge.cli.terminal import err, out, stoppable
 from halo_forge.cli.verbs.benchmark import SuiteOptions
 from halo_forge.experiments.suite import plan_suite, run_suite

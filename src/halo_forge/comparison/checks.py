@@ -17,6 +17,7 @@ from halo_forge.results.tries import AfterTries
 from halo_forge.sandbox.base import Tier, comparable_tier
 
 _MAX_TOKENS = ("sampling", "max_tokens")
+_AGENT = ("sampling", "agent")
 _FEEDBACK = ("feedback",)
 _TIER = ("sandbox", "tier")
 # Settings in a result file by path, with their names for the reader. All `limits` are checked too.
@@ -207,13 +208,13 @@ def _decisive(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
 
 
 def _free_settings(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
-    """Paths of settings that may differ: sampling settings and tool versions."""
+    """Paths of settings that may differ: sampling settings, an agent's settings and tool versions."""
     return {
-        (group, name): name.replace("_", " ")
-        for group in ("sampling", "tools", "packages")
+        (*group, name): ("the agent's " if group == _AGENT else "") + name.replace("_", " ")
+        for group in (("sampling",), _AGENT, ("tools",), ("packages",))
         for result in results
-        for name in _object(result.run.get(group))
-        if (group, name) not in DECISIVE and name != "seed"
+        for name in _object(result.setting(*group))
+        if (*group, name) not in (*DECISIVE, _AGENT) and name != "seed"
     }
 
 

@@ -245,7 +245,10 @@ def comparison_table(comparison: Comparison) -> Table:
         if not all(is_agent(other.result) for other in comparison.rows):
             # An agent's compile rate mostly counts empty patches.
             cells["compile rate"] = Cell(UNKNOWN) if is_agent(row.result) else rate_cell(row.compile_rate)
-        table.append({**cells, "tokens": _tokens(row), "time": _time(row), "energy": energy_cell(row.result.energy_wh)})
+        cells |= {"tokens": _tokens(row), "time": _time(row)}
+        if any(other.result.energy_wh is not None for other in comparison.rows):
+            cells["energy"] = energy_cell(row.result.energy_wh)
+        table.append(cells)
     return table
 
 

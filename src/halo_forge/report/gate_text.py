@@ -34,7 +34,7 @@ def _sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: Cand
         return f"{start}: {candidate.why_not}."
     text = (
         f"{start}: {format_points(candidate.difference)} pts at {comparison.measure()}; "
-        f"the gate's stricter interval is {_bound(candidate.low, rule)} to {_bound(candidate.high, rule)}."
+        f"the gate's own interval is {_bound(candidate.low, rule)} to {_bound(candidate.high, rule)}."
     )
     if candidate.outcome is not GateOutcome.UNDECIDED:
         return text

@@ -95,7 +95,10 @@ def next_steps(
     if result.can_continue and result.agent is not None:
         at_limit = pluralise(result.agent.continuable, "episode")
         doubled = 2 * result.setting("sampling", "agent", "max_steps")
-        yield f"continue the {at_limit} at the step limit; the others are kept", again({"--max-steps": str(doubled)})
+        yield (
+            f"continue {at_limit} that reached the step limit; the others are kept",
+            again({"--max-steps": str(doubled)}),
+        )
     if result.samples.passed < judged and not has_page:
         command = f"{program} benchmark report {shlex.quote(result_file)} --html report.html"
         yield f"look at every {'episode' if is_agent(result) else 'sample'}", command

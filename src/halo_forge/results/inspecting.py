@@ -65,7 +65,7 @@ class ProblemSamples:
     """All that a run has stored about one problem. Each collection is in the order of the samples' indices.
 
     Attributes:
-        prompt: ``None`` if the run has not stored it.
+        prompt: ``None`` if the run has not stored it, or not yet.
         judged: each sample's tries, with their numbers.
         waiting: the samples that have no verdict yet.
         playing: the steps so far of each episode that has not ended, by its index.
@@ -101,6 +101,9 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     tries = read_tries(files, result.feedback, result.most_tries, first)
     judged = sorted(tries, key=lambda one: (one[1].sample.index, one[0]))
     prompt = problems[problem_id].prompt if problem_id in problems else None
+    if result.setting("sampling", "agent") is not None:  # an agent gets another prompt, which only a sample has
+        samples = [*(one.sample for one in first), *waiting]
+        prompt = next((sample.episode.task for sample in samples if sample.episode is not None), None)
     return ProblemSamples(problem_id, prompt, judged, waiting, playing)
 
 

@@ -257,8 +257,12 @@ def _official_rate(asked: Sequence[_Tally]) -> SweBenchCount | None:
     return SweBenchCount(asked=len(asked), resolved=resolved, official_rate=resolved / len(asked)) if asked else None
 
 
-def _judged_by(problems: Sequence[ProblemFacts]) -> str:
+def judged_by(problems: Sequence[Problem]) -> str:
     """What the verdicts are based on: "tests", "compile" (compiling alone) or "mixed"."""
+    return _judged_by([ProblemFacts.of(problem) for problem in problems])
+
+
+def _judged_by(problems: Sequence[ProblemFacts]) -> str:
     compile_only = sum(not problem.has_tests for problem in problems)
     if compile_only == 0:
         return "tests"

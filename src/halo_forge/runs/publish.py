@@ -18,8 +18,8 @@ from halo_forge.events import Finished, Listener, Note, waiting
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.result import Result
-from halo_forge.runs.fields import parse_metrics
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids, official_files, official_folder
+from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.outputs import Outputs, write_file
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, RunStore

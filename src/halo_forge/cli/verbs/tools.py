@@ -11,7 +11,7 @@ from halo_forge.cli import completion, options
 from halo_forge.cli.commands import Options
 from halo_forge.cli.options import JudgingOptions, ProblemOptions
 
-data = typer.Typer(no_args_is_help=True, help="Look at problem sets, prepare and check them, and export training data.")
+data = typer.Typer(no_args_is_help=True, help="Show, prepare and check problem sets; export training data.")
 
 Set = Annotated[
     str,
