@@ -116,6 +116,28 @@ class Step:
         """Whether the server sent an error instead of the reply and its token counts, as it may for a broken call."""
         return self.format_error is not None and not self.text and self.n_tokens is None
 
+    @property
+    def last_command(self) -> str | None:
+        """The command that is running, or else the last one; ``None`` for a reply without a call."""
+        running = next((call for call in self.calls if call.output is None), None)
+        return (running or self.calls[-1]).shown if self.calls else None
+
+
+@dataclass(frozen=True, slots=True)
+class EpisodeProgress:
+    """How far an episode is that has not ended.
+
+    Attributes:
+        steps: the replies of the model so far.
+        tokens: the tokens that the model has generated in them.
+    """
+
+    problem_id: str
+    index: int
+    steps: int
+    tokens: int
+    last_command: str | None
+
 
 @dataclass(frozen=True, slots=True)
 class Episode:
@@ -125,6 +147,7 @@ class Episode:
         system, task: the system message and the first user message.
         ending: ``None`` if a failure of the server or the sandbox interrupted the episode.
         left_out: lines for the verdict, which name the changed files that do not count, and say why.
+        keeps_echo: whether the steps still have their `Step.echo`.
     """
 
     format: AgentFormat
@@ -133,3 +156,10 @@ class Episode:
     steps: tuple[Step, ...] = ()
     ending: Ending | None = None
     left_out: tuple[str, ...] = ()
+    keeps_echo: bool = False
+
+    @property
+    def can_continue(self) -> bool:
+        """Whether the steps have all that the next request needs. In the format ``text``, only errors have an echo."""
+        needs_echo = self.format is AgentFormat.TOOLS or any(step.format_error is not None for step in self.steps)
+        return self.keeps_echo or not needs_echo

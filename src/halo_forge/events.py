@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from halo_forge.episode import Ending, EpisodeProgress
 from halo_forge.plan import DryRun
 from halo_forge.types import Estimate, Outcome
 
@@ -84,6 +85,8 @@ class Progress:
         activities: what is being cloned, built, installed or checked, so that a problem can be judged.
         try_number: the current try. In a later try, all counts cover only the samples that get that try.
         steps: the replies that an agent has got in this session.
+        playing: the episodes that are being played, in the order in which they started.
+        endings: how the episodes so far ended, with their counts, including those of earlier sessions.
     """
 
     total: int
@@ -97,6 +100,8 @@ class Progress:
     try_number: int = 1
     steps: int = 0
     activities: tuple[str, ...] = ()
+    playing: tuple[EpisodeProgress, ...] = ()
+    endings: tuple[tuple[Ending, int], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import replace
+from enum import StrEnum
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, computed_field, model_validator
@@ -19,9 +20,11 @@ from pydantic_core import PydanticCustomError
 
 from halo_forge._util.privacy import without_home
 from halo_forge._util.text_fields import Label
+from halo_forge.episode import Ending
 from halo_forge.types import Caveat, Estimate, Feedback, JSONObject, Prices
 
 MAX_TRIES = 20
+NAMES_LIMIT = "prompt_names_step_limit"  # a key of a run's settings, present only if true
 _MAX = 10**15  # a larger number is a mistake and would break the arithmetic
 _MAX_PROBLEMS = 10_000_000
 _MAX_K_DIGITS = 9  # digits
@@ -192,6 +195,8 @@ class AgentCount(_ResultModel):
     """replies that reached the token limit"""
     withheld_replies: Count = 0
     """format errors for which the server sent no reply; the tokens and the cost do not include them"""
+    continuable: Count = 0
+    """episodes that ended at the step limit, and have all that a higher limit needs to continue them"""
     max_context: Count | None = None
     """tokens of the longest conversation"""
     endings: dict[str, EndingCount] = {}
@@ -326,6 +331,31 @@ class CommonFailure(_ResultModel):
     """what may help"""
 
 
+class RunState(StrEnum):
+    """Whether a process is working on an unfinished run."""
+
+    RUNNING = "running"
+    STOPPED = "stopped"
+
+
+class Unfinished(_ResultModel):
+    """How far a run is that has not written its result. The counts are of first tries."""
+
+    state: RunState
+    judged: Count = 0
+    """samples with a verdict, and those that could not be judged"""
+    wanted: Count | None = None
+    """requested samples; null for a run of a release that did not store the number"""
+    waiting: Count = 0
+    """samples that are generated and not yet judged"""
+    playing: Count = 0
+    """episodes that have a step and no ending"""
+
+    def __str__(self) -> str:
+        of_all = "" if self.wanted is None else f" of {self.wanted}"
+        return f"{self.state}, {self.judged}{of_all} judged"
+
+
 def _caveats_without_home(caveats: tuple[Caveat, ...]) -> tuple[Caveat, ...]:
     return tuple(replace(one, what=without_home(one.what), advice=without_home(one.advice)) for one in caveats)
 
@@ -362,6 +392,8 @@ class Result(_ResultModel):
     """samples that could not be judged; they are excluded from every rate"""
     missing: Count = 0
     """planned samples that were not generated or judged because the run ended early"""
+    unfinished: Unfinished | None = _omitted_if_none()
+    """only in the report of a running or stopped run, whose rates are not final; never in a run's own result file"""
     worst_case_pass_at_1: Rate | None = _omitted_if_none()
     """pass@1 if all unscored and missing samples failed; only if there are any"""
     outcomes: dict[str, Count] = {}
@@ -435,6 +467,14 @@ class Result(_ResultModel):
         tokens = {"prompt_tokens": self.tokens.prompt, "completion_tokens": self.tokens.completion}
         first = LaterTry.model_validate({"samples": self.samples.total, "passed": self.samples.passed, **tokens})
         return {1: first, **self.later_tries}
+
+    @property
+    def can_continue(self) -> bool:
+        """Whether episodes ended at the step limit, and the same run accepts a higher one."""
+        at_limit = None if self.agent is None else self.agent.endings.get(Ending.STEP_LIMIT)
+        if self.agent is None or at_limit is None:
+            return False
+        return self.agent.continuable == at_limit.episodes and not self.setting(NAMES_LIMIT)
 
     @property
     def all_missing(self) -> int:

@@ -11,7 +11,7 @@ from halo_forge.comparison.gate import Gate
 from halo_forge.comparison.resources import TradeOff, trade_offs
 from halo_forge.comparison.types import Comparison, Row, caveat_lines, measure_name
 from halo_forge.result import Result
-from halo_forge.types import Estimate
+from halo_forge.types import Caveat, Estimate
 
 
 class Standing(StrEnum):
@@ -69,7 +69,7 @@ class Leaderboard:
             for row in comparison.rows
             if row.samples and (value := row.pass_at_k[self.k].value) is not None
         }
-        if len(scores) < 2:
+        if len(scores) < 2 or comparison.unfinished:
             return {}
         best = {name for name, score in scores.items() if score == max(scores.values())}
         apart = [{pair.a, pair.b} for pair in comparison.pairs if pair.distinguishable]
@@ -80,7 +80,9 @@ class Leaderboard:
         }
 
     def mean(self, model: str) -> float | None:
-        """The mean pass@k, in which every benchmark counts the same; ``None`` unless the model has them all."""
+        """The mean pass@k, in which every benchmark counts the same; ``None`` unless all are there and finished."""
+        if any(comparison.unfinished for comparison in self.benchmarks.values()):
+            return None
         rows = [self.row(model, benchmark) for benchmark in self.benchmarks]
         scores = [value for row in rows if row is not None and (value := row.pass_at_k[self.k].value) is not None]
         return fmean(scores) if len(scores) == len(rows) else None
@@ -102,12 +104,16 @@ class Leaderboard:
     @property
     def caveats(self) -> list[str]:
         """One sentence for each caveat, that is, anything besides the models that affects the scores."""
-        return caveat_lines(
-            (f"{row.result.name} on {benchmark}", caveat)
+        return caveat_lines(self.named_caveats)
+
+    @property
+    def named_caveats(self) -> list[tuple[str, Caveat]]:
+        """Each caveat with the name of its model and benchmark."""
+        return [
+            (f"{name} on {benchmark}", caveat)
             for benchmark, comparison in self.benchmarks.items()
-            for row in comparison.rows
-            for caveat in row.caveats
-        )
+            for name, caveat in comparison.named_caveats
+        ]
 
     @property
     def headline(self) -> str:

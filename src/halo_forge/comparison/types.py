@@ -74,7 +74,7 @@ class Pair:
 
     Attributes:
         a, b: names of the results; every difference is a minus b.
-        low, high: 95% interval of the difference for new problems of the same kind; the gate's, if there is one.
+        low, high: 95% interval of the difference for new problems of the same kind. A gate has its own.
         rerun_se: standard error of the difference for new samples of the same problems.
         p_holm: `p_value` corrected for the number of pairs; equal to it if there is only one pair.
         look_alpha: the level of the interim analysis at which ``benchmark decide`` stopped one of the results. The
@@ -161,14 +161,26 @@ class Comparison:
         return self.ks[0]
 
     @property
+    def unfinished(self) -> list[str]:
+        """The names of the results whose run is running or stopped. With any of them, nothing is tested or ranked."""
+        return [row.result.name for row in self.rows if row.result.unfinished is not None]
+
+    @property
     def trade_offs(self) -> tuple[TradeOff, ...]:
         """The score against file size, memory, speed, energy and cost, as far as these are known."""
+        if self.unfinished:
+            return ()
         return trade_offs({row.result.name: (row.pass_at_k[self.k], [row.result]) for row in self.rows})
 
     @property
     def caveats(self) -> list[str]:
         """One sentence for each caveat, that is, anything besides the models that affects the scores."""
-        return caveat_lines((row.result.name, caveat) for row in self.rows for caveat in row.caveats)
+        return caveat_lines(self.named_caveats)
+
+    @property
+    def named_caveats(self) -> list[tuple[str, Caveat]]:
+        """Each caveat with the name of its result."""
+        return [(row.result.name, caveat) for row in self.rows for caveat in row.caveats]
 
     @property
     def headline(self) -> str:

@@ -8,6 +8,9 @@ from __future__ import annotations
 
 import errno
 import os
+import shutil
+import struct
+import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, fields
@@ -24,10 +27,12 @@ _OWN_SUFFIXES = (
     ".hardware.jsonl",
     ".problems.jsonl",
     ".steps.jsonl",
+    ".pending.jsonl",
 )
 _READ_ONLY = (errno.EACCES, errno.EPERM, errno.EROFS)
 _FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 _BLOCK = 1 << 20
+_WHOLE_FILE = struct.Struct("h30x")  # `struct flock`: the type of the lock, then zeros for its range and its process
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +47,7 @@ class RunFiles:
     hardware: Path
     problems: Path
     steps: Path
+    pending: Path
 
     @classmethod
     def of(cls, output: Path) -> RunFiles:
@@ -119,6 +125,7 @@ def lock(path: Path) -> int:
             fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
             with suppress(FileNotFoundError):
                 if os.path.samestat(os.fstat(fd), path.stat()):
+                    _show_lock(fd, fcntl.F_RDLCK)
                     return fd
         except BlockingIOError:
             os.close(fd)
@@ -136,9 +143,39 @@ def unlock(fd: int) -> None:
     import fcntl
 
     try:
+        _show_lock(fd, fcntl.F_UNLCK)
         fcntl.flock(fd, fcntl.LOCK_UN)
     finally:
         os.close(fd)
+
+
+def _show_lock(fd: int, kind: int) -> None:
+    """Set or release a second lock, for `is_locked`. Unlike a ``flock``, it can be tested without being taken."""
+    import fcntl
+
+    if sys.platform == "linux":
+        with suppress(OSError):  # on NFS, the `flock` is such a lock already, and conflicts with this one
+            fcntl.fcntl(fd, fcntl.F_OFD_SETLK, _WHOLE_FILE.pack(kind))
+
+
+def is_locked(path: Path) -> bool:
+    """Whether a process holds the `lock` of `path`. Asking never keeps a run from starting."""
+    if sys.platform != "linux":  # runs need Linux, so these files are a copy
+        return False
+    import fcntl
+
+    try:
+        with path.open("rb") as file:
+            (kind,) = _WHOLE_FILE.unpack(fcntl.fcntl(file, fcntl.F_OFD_GETLK, _WHOLE_FILE.pack(fcntl.F_WRLCK)))
+            return kind != fcntl.F_UNLCK or _is_listed_as_locked(os.fstat(file.fileno()))
+    except OSError:
+        return False
+
+
+def _is_listed_as_locked(file: os.stat_result) -> bool:
+    """Find the ``flock`` of an earlier release. The kernel's list lacks those of other containers and machines."""
+    name = f" {os.major(file.st_dev):02x}:{os.minor(file.st_dev):02x}:{file.st_ino} "
+    return name in Path("/proc/locks").read_text()
 
 
 def atomic_write(path: Path, chunks: Iterable[bytes]) -> None:
@@ -209,12 +246,18 @@ def repair_tail(path: Path, decode: Callable[[bytes], object]) -> None:
             file.write(b"\n")
 
 
-def back_up(files: RunFiles, paths: Iterable[Path]) -> None:
-    """Rename the existing files of `paths` to ``….old-1`` (or the next free number), and copy the run's identity."""
+def back_up(files: RunFiles, paths: Iterable[Path], copied: Iterable[Path] = ()) -> None:
+    """Rename the existing files of `paths` to ``….old-1`` (or the next free number), and copy the run's identity.
+
+    The files of `copied` get such a backup too, and stay in place.
+    """
     with store_errors(files.result):
         number = 1
         while any(os.path.lexists(_backup(path, number)) for path in (*files.all(), files.tries)):
             number += 1
+        for path in copied:
+            if path.exists():
+                shutil.copyfile(path, _backup(path, number))
         for path in paths:
             if path.exists():
                 path.rename(_backup(path, number))
