@@ -13,8 +13,6 @@ from halo_forge.runs.planning import Workload, estimated_tokens
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Problem
 
-_STEPS_OF_AN_INSTANCE = 40
-_STEPS_OF_OTHERS = 6
 _REPLY_TOKENS = 275
 _ADDED_TOKENS = 760  # what a reply and the output of its commands add to the conversation
 _SYSTEM_TOKENS = 200
@@ -38,9 +36,9 @@ def with_typical(plan: RunPlan, workload: Workload) -> RunPlan:
 
 def _episode(problem: Problem, workload: Workload, plan: RunPlan) -> tuple[int, int]:
     """The prompt tokens and the generated tokens of one typical episode."""
-    steps = _STEPS_OF_OTHERS if problem.instance is None else _STEPS_OF_AN_INSTANCE
-    steps = min(steps, plan.max_steps or steps)
-    first = _SYSTEM_TOKENS + estimated_tokens(kind_of(problem).describe(problem))
+    kind = kind_of(problem)
+    steps = min(kind.typical_steps, plan.max_steps or kind.typical_steps)
+    first = _SYSTEM_TOKENS + estimated_tokens(kind.describe(problem))
     prompts = [first + number * _ADDED_TOKENS for number in range(steps)]
     if plan.engine.context is not None:
         prompts = [tokens for tokens in prompts if tokens <= plan.engine.context]

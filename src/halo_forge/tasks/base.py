@@ -54,11 +54,13 @@ class Kind:
         accepts: whether a problem is of this kind.
         describe: what an agent is told about a problem.
         open: makes the task, once for each judge. It must be quick, because every judge opens every kind.
+        typical_steps: of an episode, for the estimate in a plan.
     """
 
     accepts: Callable[[Problem], bool]
     describe: Callable[[Problem], str]
     open: Callable[[TaskContext], Task]
+    typical_steps: int = 6
 
 
 @dataclass(frozen=True, slots=True)

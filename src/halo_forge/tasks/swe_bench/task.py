@@ -82,4 +82,4 @@ def _instance(problem: Problem) -> Instance:
     return problem.instance
 
 
-KIND = Kind(lambda problem: problem.instance is not None, lambda problem: problem.prompt, InstanceTask)
+KIND = Kind(lambda problem: problem.instance is not None, lambda problem: problem.prompt, InstanceTask, typical_steps=40)
