@@ -55,12 +55,17 @@ class SingleFileTask:
         try:
             if changed.get(name) is not None:
                 content = workspace.read(name, max_bytes=MAX_CHARACTERS + 1)
+            elif name in changed:
+                left_out.insert(0, f"{name} was deleted, or is no regular file any more")
         except OSError as error:  # such as a link that leads nowhere
             left_out.append(left_out_line(f"it can't be read ({error.strerror})", [name]))
         if len(content) > MAX_CHARACTERS:
             left_out.append(left_out_line(f"it is larger than {MAX_CHARACTERS // 1024**2} MB", [name]))
             content = b""
-        return Answer(content.decode(errors="replace"), SampleForm.PROGRAM, tuple(left_out))
+        text = content.decode(errors="replace")
+        if text.encode() != content:
+            left_out.append(f"{name} is not UTF-8, so it was judged with its invalid bytes replaced")
+        return Answer(text, SampleForm.PROGRAM, tuple(left_out))
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         return self._context.programs.verify(problem, sample)

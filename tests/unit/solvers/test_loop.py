@@ -138,6 +138,8 @@ def test_a_call_of_another_tool_is_stored_and_sent_with_its_name_and_arguments()
         '[bash(command="ls")]',
         "call:bash{command:ls}",
         '{"command": "ls"}',
+        'Action: bash\nAction Input: {"command": "ls"}',
+        "<|im_end|>",
     ],
 )
 def test_a_reply_without_an_answer_or_with_a_call_in_it_is_a_format_error(
@@ -145,6 +147,15 @@ def test_a_reply_without_an_answer_or_with_a_call_in_it_is_a_format_error(
 ) -> None:
     sample, _ = play(tmp_path, *[reply(text)] * 3, config=config)
     assert ending(sample) == "format_errors"
+
+
+@pytest.mark.parametrize(("config", "tag"), [(TOOLS, "bash"), (TEXT, "Bash")], ids=["tools", "text"])
+def test_a_first_reply_with_a_block_that_is_not_run_is_a_format_error(
+    config: AgentConfig, tag: str, tmp_path: Path
+) -> None:
+    sample, _ = play(tmp_path, reply(f"Let me look:\n```{tag}\nls\n```"), reply("Done."), config=config)
+    assert sample.episode is not None
+    assert [step.format_error is not None for step in sample.episode.steps] == [True, False]
 
 
 @pytest.mark.parametrize(

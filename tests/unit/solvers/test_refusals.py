@@ -18,7 +18,7 @@ from halo_forge.models.openai.http import RetryPolicy
 from halo_forge.solvers.agent import probe
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.agent.lanes import Lanes
-from halo_forge.solvers.agent.watching import CacheWatch
+from halo_forge.solvers.agent.watching import CacheWatch, unless_all_refused
 from halo_forge.types import FinishReason, Language, Problem, Sample, Turn
 from support.agents import bash, call, is_probe, said, scripted, step_number
 from support.asking import HASTY, PROBLEM, ask
@@ -37,6 +37,10 @@ REFUSALS = {
     "a chat template": error(400, "The chat template raised: roles must alternate"),
     "words that name a field": error(400, "messages.3: unexpected stop in stream"),
     "a quoted conversation": error(400, "1 validation error for Message [input_value='the test timed out']"),
+    "a firewall's page": Act(b"<html>Blocked</html>"),
+    "an empty body": Act(b""),
+    "no choices": Act({"choices": []}),
+    "an event without JSON": Act(b"event: error\ndata: Blocked\n\n", headers={"content-type": "text/event-stream"}),
     "moderation": error(400, "Invalid prompt: it was flagged", "invalid_prompt"),
 }
 FULL_CONTEXTS = {
@@ -92,6 +96,18 @@ def test_an_episode_that_its_server_keeps_failing_ends_and_keeps_its_work(fault:
     assert (ending(sample), sample.text, sample.error) == (ENDINGS[fault], FIX, None)
     assert (sample.refusal is not None) == (fault in REFUSALS)
     assert engine.omitted_settings == ()  # type: ignore[attr-defined]
+
+
+@pytest.mark.parametrize(
+    "quoted",
+    ["add(int a); // overloaded", "ValueError: insufficient balance", "temperature is wrong", "maximum context length"],
+)
+def test_what_an_error_quotes_from_the_conversation_says_nothing_of_the_server(quoted: str, tmp_path: Path) -> None:
+    turns = [f"echo one\n{quoted}", error(400, f"Invalid character near: {quoted}")]
+    with serving(scripted({"": turns})) as server, server_engine(server.url) as engine:
+        (sample,) = play_on(engine, tmp_path)
+    assert (ending(sample), engine.omitted_settings) == ("refused", ())  # type: ignore[attr-defined]
+    assert quoted in str(sample.refusal)
 
 
 @pytest.mark.parametrize("fault", OUTAGES)
@@ -188,6 +204,13 @@ def test_a_run_stops_if_its_first_five_episodes_are_refused(refused: str, stops:
         else:
             samples.extend(generated)
     assert len(samples) == (0 if stops else 7)
+
+
+def test_a_later_episode_that_is_refused_meanwhile_is_not_stored_either() -> None:
+    order = "512340"
+    refused = [Sample(task, 0, "", refusal="No.") for task in order]
+    with pytest.raises(ModelError, match="first 5 episodes"):
+        next(unless_all_refused(refused, {(task, 0) for task in "01234"}))
 
 
 def refusing(is_refused: Callable[[list[Body]], bool]) -> Callable[[int, Body], Act]:

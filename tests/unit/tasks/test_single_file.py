@@ -67,6 +67,14 @@ def test_the_verdict_names_what_does_not_count(tasks: Tasks, command: str, line:
     assert verdict.detail.endswith(f"\nleft out, because {line}")
 
 
+@pytest.mark.parametrize(
+    ("command", "line"),
+    [("rm solution.py; mkdir solution.py", "was deleted"), (r"printf '# \351\n' >>solution.py", "is not UTF-8")],
+)
+def test_the_verdict_says_what_is_wrong_with_the_file(tasks: Tasks, command: str, line: str) -> None:
+    assert f"solution.py {line}" in verdict_after(tasks, f"{FIX}; {command}").detail
+
+
 def test_the_file_counts_in_place_of_a_submitted_patch_and_not_without_one(tasks: Tasks) -> None:
     assert verdict_after(tasks, FIX, submitted="any patch").passed
     assert verdict_after(tasks, FIX, submitted="").outcome is Outcome.NO_CODE

@@ -18,6 +18,7 @@ from halo_forge.errors import EngineError
 from halo_forge.types import JSONObject
 
 _MAX_MESSAGE_CHARS = 300  # characters of a server's message
+_MAX_PAGE_BYTES = 10_000
 _TAGS = re.compile(r"<(style|script)\b.*?</\1>|<[^>]*>", re.DOTALL | re.IGNORECASE)  # of a page in HTML
 _RETRIED = frozenset({408, 409, 425, 429})  # HTTP statuses that are retried, besides 5xx
 _NO_QUOTA = "insufficient_quota"  # an HTTP 429 that waiting does not resolve
@@ -55,6 +56,8 @@ _SERVER_FAULT = re.compile(
     r"|\bcredits?\b|quota|\bbalance\b|billing"  # no money
 )
 _QUOTED_INPUT = re.compile(r"""input_value=|["']input["']:|\braw=""")  # the conversation follows, with any words in it
+_STARTS_QUOTATION = re.compile(r"""(?=: | ['"`])""")
+_ESCAPED_SPACE = re.compile(r"\\++[nrt]")  # in JSON, which the arguments of a call are once more
 # HTTP statuses that say by themselves that the request is not at fault: the key, the account, time, or load.
 _OF_THE_SERVER = frozenset({401, 402, 408, 429, 504, 524, 529})
 _ONLY_RESPONSES = re.compile(r"v1/responses|responses api|not a chat model|operation (does not work|is unsupported)")
@@ -71,7 +74,8 @@ class RequestRejected(Exception):
         context: length of the model's context, if the server reports it.
     """
 
-    def __init__(self, status: int, message: str, details: JSONObject) -> None:
+    def __init__(self, status: int, message: str, details: JSONObject, request: str = "") -> None:
+        """`request` is the text that was sent. What the message quotes from it says nothing about the server."""
         super().__init__(message)
         self.status = status
         self.message = message
@@ -79,13 +83,14 @@ class RequestRejected(Exception):
         self.code: str = next((details[key] for key in ("code", "type") if isinstance(details.get(key), str)), "")
         self.param = details.get("param")
         self.prompt_tokens = count_in(details, "n_prompt_tokens")
-        stated = _CONTEXT_LENGTH.search(message)
+        self._own_words = _without_quotations(message, request)
+        stated = _CONTEXT_LENGTH.search(self._own_words)
         self.context = int(stated[1]) if stated else count_in(details, "n_ctx")
-        self._searched_text = f"{self.code} {message.partition(': ')[2]}".lower()
+        self._searched_text = f"{self.code} {self._own_words.partition(': ')[2]}".lower()
 
     def names(self, field: str) -> bool:
         """Whether the server's error mentions this field of the request."""
-        return self.param == field or re.search(rf"\b{re.escape(field)}\b", self.message) is not None
+        return self.param == field or re.search(rf"\b{re.escape(field)}\b", self._own_words) is not None
 
     @property
     def is_about_context(self) -> bool:
@@ -204,7 +209,7 @@ def failure(response: httpx.Response, content: JSONObject | None, key: str | Non
         if (details.get("code") or details.get("type")) in _RATE_LIMITS:
             status = httpx.codes.TOO_MANY_REQUESTS
     message = without_key(f"HTTP {response.status_code}: {_message(response, content)}", key)[:_MAX_MESSAGE_CHARS]
-    rejected = RequestRejected(status, message, details)
+    rejected = RequestRejected(status, message, details, response.request.content.decode(errors="replace"))
     may_be_temporary = (status in _RETRIED or status >= 500) and status != httpx.codes.NOT_IMPLEMENTED
     if not may_be_temporary or rejected.code == _NO_QUOTA or rejected.is_about_context or rejected.is_about_a_call:
         return rejected
@@ -212,6 +217,28 @@ def failure(response: httpx.Response, content: JSONObject | None, key: str | Non
     kind = AnswerFailed if response.is_success and not busy else TransientError
     pause_s = _retry_after(response.headers.get("retry-after", ""))
     return kind(message, busy=busy, retry_after_s=pause_s, may_be_refusal=rejected.may_be_refusal and not pause_s)
+
+
+def unreadable(body: bytes, key: str | None, kind: type[TransientError]) -> TransientError:
+    """The exception for a reply that has a status of success, but is not JSON, such as the page of a firewall."""
+    text = without_key(one_line(_TAGS.sub(" ", body[:_MAX_PAGE_BYTES].decode(errors="replace"))), key)
+    message = f"the reply is not JSON: {text or 'it is empty'}"[:_MAX_MESSAGE_CHARS]
+    return kind(message, may_be_refusal=not reports_server_fault(text))
+
+
+def _without_quotations(message: str, request: str) -> str:
+    """An error's message without the parts that repeat the request. Such a part follows a colon or a quotation mark."""
+    status, separator, words = message.partition(": ")
+    first, *later = _STARTS_QUOTATION.split(words)
+    if not later:
+        return message
+    sent = _plain_words(_ESCAPED_SPACE.sub(" ", request))
+    kept = (part for part in later if " " not in _plain_words(part) or _plain_words(part) not in sent)
+    return status + separator + first + "".join(kept)
+
+
+def _plain_words(text: str) -> str:
+    return " ".join(re.findall(r"\w+", text.lower()))
 
 
 def without_key(text: str, key: str | None) -> str:
@@ -232,7 +259,8 @@ def count_in(counts: object, *keys: str) -> int | None:
 
 def _message(response: httpx.Response, content: JSONObject | None) -> str:
     if response.is_redirect:
-        return one_line(f"it has moved to {response.headers.get('location', 'nowhere')}")
+        location = response.headers.get("location")
+        return "a redirect without a location" if location is None else one_line(f"it has moved to {location}")
     error: Any = content
     provider_messages = []
     while isinstance(error, dict):  # the message may be nested several objects deep

@@ -36,6 +36,7 @@ from halo_forge.models.openai.failures import (
     failure,
     reported_error,
     reports_loop,
+    unreadable,
     without_key,
 )
 from halo_forge.types import JSONObject
@@ -257,7 +258,7 @@ class ServerClient:
         self, response: httpx.Response, reader: Reader[T], raw: bytes, broken: type[TransientError] = TransientError
     ) -> None:
         if (event := _json_object(raw)) is None:
-            raise broken("the answer is no JSON object")
+            raise unreadable(raw, self._key, broken)
         if (error := reported_error(event)) is not None and not reports_loop(event):
             raise failure(response, error, self._key)
         reader.feed(event)
@@ -277,14 +278,22 @@ def _tls_context(*, trust_env: bool) -> ssl.SSLContext:
 
 async def _events(response: httpx.Response) -> AsyncIterator[bytes]:
     """Yield the JSON texts of a streamed response, one for each line. Keep-alive comments are skipped."""
+    is_error = False  # whether the server has announced the next data as an error
+    async for line in _lines(response):
+        if (event := _event(line)) is not None:
+            yield event
+        elif is_error and line.startswith(b"data:"):
+            yield json.dumps({"error": line.removeprefix(b"data:").decode(errors="replace").strip()}).encode()
+        is_error = line.split() == [b"event:", b"error"]
+
+
+async def _lines(response: httpx.Response) -> AsyncIterator[bytes]:
     rest = b""
     async for chunk in response.aiter_bytes():  # `aiter_lines` also splits at U+2028, which answers may contain
         *lines, rest = (rest + chunk).split(b"\n")
         for line in lines:
-            if (event := _event(line)) is not None:
-                yield event
-    if (event := _event(rest)) is not None:
-        yield event
+            yield line
+    yield rest
 
 
 def _event(line: bytes) -> bytes | None:

@@ -167,7 +167,8 @@ class ReplyReader:
         if not choices and _tokens(self._usage)[1]:
             choices = [_Pieces() for _ in range(self._count)]  # Gemini, if the model only thought
         if len(choices) < self._count:
-            raise AnswerFailed(f"the reply has {len(choices)} of the {self._count} answers that were asked for")
+            why = f"the reply has {len(choices)} of {self._count} answers" if choices else "the reply has no answer"
+            raise AnswerFailed(why, may_be_refusal=not choices)
         if self._is_ollama and choices[0].reason is None and choices[0].ends_in_loop(streamed=streamed):
             choices[0].reason = _LOOPED
         if streamed and not self._usage and any(pieces.reason is None for pieces in choices):
@@ -224,7 +225,7 @@ class ReplyReader:
         word = str(pieces.reason).lower().partition(":")[0]  # Gemini has "content_filter: RECITATION"
         if pieces.reason is not None:
             if word not in _FINISH_REASONS:
-                why = f"it gave the answer up (finish reason {_name(str(pieces.reason))})"
+                why = f"the server aborted the reply (finish reason {_name(str(pieces.reason))})"
                 raise AnswerFailed(why, may_be_refusal=not (reports_server_fault(word) or _INTERRUPTED.search(word)))
             finish = _FINISH_REASONS[word]
         prompt_tokens, n_tokens, think_tokens = _tokens(self._usage)

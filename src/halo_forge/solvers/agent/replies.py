@@ -15,7 +15,7 @@ from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.types import FinishReason
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
-_OPENS_BLOCK = re.compile(r"```(?:bash|sh|shell)\b")
+_OPENS_BLOCK = re.compile(r"```(?:bash|sh|shell)\b", re.IGNORECASE)
 _BLOCK_START = re.compile(r" {0,3}`{3,}(?:bash|sh|shell)\s*$")
 _HERE_DOCUMENT = re.compile(r"(?<!<)<<-?[ \t]*['\"\\]?(?P<end>\w+)")
 # Marks of a call that the server has left in the text. They are only noticed, never parsed.
@@ -24,11 +24,13 @@ _UNPARSED_CALL = re.compile(
     r"|<[^<>\s]{0,20}(?:function|invoke)(?:=|\s+name=)|<arg_key>"  # Qwen3-Coder, Claude's style, GLM
     r"|\[TOOL_CALLS\]|\bto=functions\.|\bfunctions\.\w+:\d"  # Mistral, gpt-oss, Kimi
     r"|<\|(?:python_tag|python_start|start_action|action_start)\|>|```tool_(?:code|call)"  # Llama, Command, Gemini
+    rf"|(?m:^Action: *{TOOL_NAME}\s+Action Input:)"  # ReAct
     # What is left if the server has dropped the model's special tokens:
     rf"""|["'](?:tool_)?name["']:\s*["']{TOOL_NAME}["']|<{TOOL_NAME}>"""
     rf"""|\b{TOOL_NAME}(?:\[ARGS\])?[({{]["']?{TOOL_ARGUMENT}\b|\A\s*(?:```json\s*)?{{\s*"{TOOL_ARGUMENT}":""",
     re.IGNORECASE,
 )
+_SPECIAL_TOKEN = re.compile(r"<\|\w{1,40}\|>|</s>|<end_of_turn>")
 _INLINE_CODE = re.compile(r"(?<!`)`[^`\n]+`(?!`)")
 _END_OF_THINKING = re.compile(rf"(?:\A|\n){thinking.THINK.end}(?:\n|\Z)")
 _CUT = "Your reply reached the token limit before its command was complete."
@@ -86,12 +88,14 @@ def _parsed(reply: Reply, answer: str, config: AgentConfig, number: int) -> _Par
         return parsed
     if config.submitting.needs_command:
         return _Parsed(error="No tool call was found in the reply, and every reply needs one.")
-    if not answer.strip():
+    if not _SPECIAL_TOKEN.sub("", answer).strip():
         return _Parsed(
             error="The reply has neither a command nor an answer. A command in your thinking does not count."
         )
     if _UNPARSED_CALL.search(_INLINE_CODE.sub("", answer)):  # an answer may quote such a mark
         return _Parsed(error="The reply has a tool call in its text, where it could not be parsed.")
+    if number == 0 and _OPENS_BLOCK.search(answer):  # later, such a block is more likely a part of a summary
+        return _Parsed(error="The reply has a command in a code block, and not in a tool call.")
     return parsed
 
 

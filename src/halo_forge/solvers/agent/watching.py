@@ -19,22 +19,22 @@ _REPEATING_STEPS, _REPEATED_TOKENS = 5, 20_000
 def unless_all_refused(samples: Iterable[Sample], first: Collection[SampleKey]) -> Iterator[Sample]:
     """Yield the samples, but stop the run if all of its `first` episodes are refused.
 
-    The server or halo-forge is then at fault, and not the model. So those samples are held back until one of the first
-    episodes ends otherwise, and a run that stops here can resume them. The first episodes are those that start first,
-    because refused ones end sooner than others.
+    The server or halo-forge is then at fault, and not the model. So refused samples are held back until one of the
+    first episodes ends otherwise, and a run that stops here resumes them all. The first episodes are those that start
+    first, because refused ones end sooner than others.
     """
     held: list[Sample] | None = [] if len(first) >= FIRST_EPISODES else None
     for sample in samples:
-        if held is None or sample.key not in first:
+        if held is None or (sample.refusal is None and sample.key not in first):
             yield sample
         elif sample.refusal is None:
             yield from (*held, sample)
             held = None
         else:
             held.append(sample)
-            if len(held) == len(first):
+            if sum(one.key in first for one in held) == len(first):
                 raise ModelError(
-                    f"each of the first {len(held)} episodes was refused ({sample.refusal}); fix the server or the "
+                    f"each of the first {len(first)} episodes was refused ({sample.refusal}); fix the server or the "
                     "chat template, and run the same command again"
                 )
 

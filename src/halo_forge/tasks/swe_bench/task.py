@@ -82,4 +82,9 @@ def _instance(problem: Problem) -> Instance:
     return problem.instance
 
 
-KIND = Kind(lambda problem: problem.instance is not None, lambda problem: problem.prompt, InstanceTask, typical_steps=40)
+KIND = Kind(
+    accepts=lambda problem: problem.instance is not None,
+    describe=lambda problem: problem.prompt,
+    open=InstanceTask,
+    typical_steps=40,
+)
