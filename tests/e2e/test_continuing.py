@@ -91,11 +91,7 @@ def test_a_kill_while_episodes_continue_loses_nothing(halo: CommandLine) -> None
     is_armed = False
 
     def act(number: int, body: Body) -> Act:
-        if (
-            is_armed
-            and "[endless]" in body["messages"][-1 if is_probe(body) else 1]["content"]
-            and step_number(body) == 4
-        ):
+        if is_armed and step_number(body) == 4 and "[endless]" in body["messages"][1]["content"]:
             has_arrived.set()
             return replace(play(number, body), until=never)
         return play(number, body)

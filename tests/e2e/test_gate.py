@@ -58,7 +58,7 @@ def test_a_reader_that_leaves_does_not_open_the_gate(halo: CommandLine) -> None:
 
 
 @pytest.mark.parametrize(("gained", "lost"), [(12, 8), (10, 21), (30, 5)])
-def test_a_difference_has_one_interval_and_the_gate_comes_first(halo: CommandLine, gained: int, lost: int) -> None:
+def test_a_gate_comes_first_and_changes_no_other_interval(halo: CommandLine, gained: int, lost: int) -> None:
     for name, solved in (("old", range(gained, 130)), ("new", [*range(gained), *range(gained + lost, 130)])):
         lines = ({"task_id": f"t/{i}", "completion": "", "passed": i in solved} for i in range(164))
         halo.write(f"{name}_results.jsonl", *lines)
@@ -66,8 +66,12 @@ def test_a_difference_has_one_interval_and_the_gate_comes_first(halo: CommandLin
     screen = halo(*command, "--require", "no-worse", "--margin", "3", "--output", "c.json").out
     found = halo.json("c.json")
     low, high = found["pairs"][0]["interval"]
-    assert [low, high] == found["gate"]["models"][0]["interval"]
+    without_gate = halo(*command, "--output", "plain.json").out
+    assert found["pairs"] == halo.json("plain.json")["pairs"]
+    assert without_gate.strip() in screen
+    gate_low, gate_high = found["gate"]["models"][0]["interval"]
+    assert f"the gate's own interval is {100 * gate_low:+.1f} to {100 * gate_high:+.1f}" in screen
     assert screen.split()[0] == f"{found['gate']['outcome'].upper()}:"
     assert f"95% CI [{100 * low:+.1f}, {100 * high:+.1f}]" in screen
     assert f"{100 * low:+.1f} to {100 * high:+.1f}" in screen
-    assert ("so the p-value decides" in halo(*command).out) == (lost == 21)
+    assert ("so the p-value decides" in without_gate) == (lost == 21)

@@ -139,7 +139,7 @@ def test_figures(halo: CommandLine) -> None:
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (["x.json"], "nothing to write; give --html FILE, or --figures DIR"),
+        (["x.json", "--show", "p0", "--format", "csv"], "--show prints text; leave --format out"),
         (["x.json", "--html", ""], "a directory; name a file, such as report.html"),
         (["x.json", "--html", "other.json"], "--html other.json: the existing file is not an HTML page"),
         (["x.json", "--html", "x.json"], "--html x.json: a file of the results themselves; name another one"),

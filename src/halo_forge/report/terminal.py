@@ -9,6 +9,7 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
+from halo_forge.episode import Ending
 from halo_forge.errors import pluralise
 from halo_forge.metrics import Metric
 from halo_forge.report.agent_text import ENDING_MEANINGS, effort_lines, is_agent
@@ -16,7 +17,7 @@ from halo_forge.report.caveat_text import CaveatLine, Severity, ending_of, lines
 from halo_forge.report.numbers import format_significant
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.result import AgentCount, Cost, Hardware, Result
-from halo_forge.results.caveats import caveats_of
+from halo_forge.results.caveats import caveats_of, step_limit_advice
 from halo_forge.results.tries import solved_in_any_try
 from halo_forge.thinking import advised_budget
 from halo_forge.types import Caveat, Estimate, Outcome
@@ -62,7 +63,7 @@ def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
     if result.later_tries:
         parts += [Text(), *_tries(result)]
     if result.agent is not None:
-        parts += [Text(), _endings(result.agent, caveats), *map(Text, effort_lines(result))]
+        parts += [Text(), _endings(result.agent, _advice(result, caveats)), *map(Text, effort_lines(result))]
     if lines:
         parts += [Text(), *lines]
     if len(result.by_category) > 1:
@@ -95,10 +96,8 @@ def next_steps(
     if result.can_continue and result.agent is not None:
         at_limit = pluralise(result.agent.continuable, "episode")
         doubled = 2 * result.setting("sampling", "agent", "max_steps")
-        yield (
-            f"continue {at_limit} that reached the step limit; the others are kept",
-            again({"--max-steps": str(doubled)}),
-        )
+        description = f"continue {at_limit} that reached the step limit; the others are kept"
+        yield description, again({"--max-steps": str(doubled)})
     if result.samples.passed < judged and not has_page:
         command = f"{program} benchmark report {shlex.quote(result_file)} --html report.html"
         yield f"look at every {'episode' if is_agent(result) else 'sample'}", command
@@ -179,14 +178,20 @@ def _tries(result: Result) -> Iterator[RenderableType]:
     yield Text(f"--feedback {result.feedback}; numbers that do not mention tries describe the first try", "dim")
 
 
-def _endings(agent: AgentCount, caveats: Sequence[Caveat]) -> Table:
-    advice = {ending_of(caveat): f"; {caveat.advice}" for caveat in caveats}
+def _advice(result: Result, caveats: Sequence[Caveat]) -> dict[str, str]:
+    """What to do about each ending with failed episodes."""
+    advice = {ending: caveat.advice for caveat in caveats if (ending := ending_of(caveat)) is not None}
+    if Ending.STEP_LIMIT in advice:  # earlier versions stored advice that their own episodes cannot follow
+        advice[Ending.STEP_LIMIT] = step_limit_advice(result)
+    return advice
+
+
+def _endings(agent: AgentCount, advice: Mapping[str, str]) -> Table:
     table = plain_table("ending", "episodes", "passed", "")
     table.columns[1].justify = table.columns[2].justify = "right"
     for name, count in agent.endings.items():
-        table.add_row(
-            name, str(count.episodes), str(count.passed), ENDING_MEANINGS.get(name, "") + advice.get(name, "")
-        )
+        meaning = "; ".join(filter(None, (ENDING_MEANINGS.get(name), advice.get(name))))
+        table.add_row(name, str(count.episodes), str(count.passed), meaning)
     return table
 
 

@@ -314,9 +314,8 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
     of_format = f"try --agent-format {AgentFormat.TOOLS if is_text else AgentFormat.TEXT}"
     if 2 * agent.cut_replies > agent.format_errors:
         of_format = f"{pluralise(agent.cut_replies, 'reply', 'replies')} reached the token limit, so raise --max-tokens"
-    of_steps = "a higher --max-steps " + ("continues them" if run.result.can_continue else "needs a new --output")
     for ending, how, advice in (
-        (Ending.STEP_LIMIT, "at the step limit", of_steps),
+        (Ending.STEP_LIMIT, "at the step limit", step_limit_advice(run.result)),
         (Ending.CONTEXT_FULL, "with a full context", "give the model a longer one, if it has one"),
         (Ending.FORMAT_ERRORS, "after repeated format errors", of_format),
         (Ending.COST_LIMIT, "at the cost limit", "raise cost_limit in the file of --agent-config"),
@@ -325,6 +324,11 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
         if count is not None and (failed := count.episodes - count.passed):
             what = f"{failed} of {pluralise(agent.episodes, 'episode')} ended {how} and failed"
             yield Caveat(f"agent_{ending}", what, advice, samples=failed)
+
+
+def step_limit_advice(result: Result) -> str:
+    """What a higher step limit does for the episodes of `result` that ended at the limit."""
+    return "a higher --max-steps " + ("continues them" if result.can_continue else "needs a new --output")
 
 
 def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:

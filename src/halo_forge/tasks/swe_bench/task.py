@@ -82,4 +82,6 @@ def _instance(problem: Problem) -> Instance:
     return problem.instance
 
 
-KIND = Kind(lambda problem: problem.instance is not None, lambda problem: problem.prompt, InstanceTask, typical_steps=40)
+KIND = Kind(
+    lambda problem: problem.instance is not None, lambda problem: problem.prompt, InstanceTask, typical_steps=40
+)
