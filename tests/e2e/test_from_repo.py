@@ -85,7 +85,7 @@ def test_a_run_finds_the_environment_and_shows_what_is_marked(made: Made) -> Non
     (made.halo.directory / "answers.jsonl").write_text("\n".join(lines))
     answer = made.halo("benchmark", "score", "answers.jsonl", "--prompts", "mine")
     assert "50.0%" in answer.out, answer.err
-    assert "problems ran in the answer's own process" in " ".join(answer.out.split())
+    assert "note: tests ran in one process with the model's code" in " ".join(answer.out.split())
     stored = {line["id"]: line for line in made.halo.lines("results/answers-mine.problems.jsonl")}
     assert stored["shop.text.words"]["original"].startswith("def words(text):")
 

@@ -38,7 +38,7 @@ _FAULTS = frozenset(
     }
 )
 _WHAT_A_PASS_PROVES = {
-    "in_process": "the tests ran in one process with the model's code, so a model that cheats could forge a pass",
+    "in_process": "tests ran in one process with the model's code, so a model that cheats could forge a pass",
     "not_official_images": "the tests did not run in SWE-bench's official images (docs/reference/swe-bench.md)",
 }
 _STYLES = {Severity.FAULT: "bold red", Severity.WARNING: "yellow", Severity.NOTE: "dim"}
