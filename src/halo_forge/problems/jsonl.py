@@ -44,6 +44,7 @@ from halo_forge.problems.fields import (
 from halo_forge.problems.ids import positional_id
 from halo_forge.problems.projects.blanks import BlankRecord, with_blank
 from halo_forge.problems.projects.keys import ProjectRecord, named_tree, read_project
+from halo_forge.problems.references import reference_files, reference_text
 from halo_forge.types import (
     Case,
     Checker,
@@ -325,6 +326,8 @@ class StoredProblem:
     Attributes:
         cases_left_out: the number of cases that are not stored; they are the last ones.
         original: the function as its repository has it, for a problem that was made from one.
+        reference, reference_files: the reference solution as a patch or a program, and the files that it changes.
+        tests_to_fix: the tests of an instance of SWE-bench that fail before the change. Its other tests pass then.
     """
 
     id: str
@@ -336,12 +339,16 @@ class StoredProblem:
     cases: tuple[Case, ...] = ()
     cases_left_out: int = 0
     original: str | None = None
+    reference: str | None = None
+    reference_files: tuple[str, ...] = ()
+    tests_to_fix: tuple[str, ...] = ()
 
 
 def to_stored(problem: Problem) -> JSONObject:
     """The JSON object that a run stores for `problem`."""
     cases = list(_first_cases(problem))
     tests = problem.tests if problem.instance is None else problem.instance.test_patch or None
+    reference = reference_text(problem)
     fields: JSONObject = {
         "id": problem.id,
         "prompt": truncate(problem.prompt, _MAX_TEXT_CHARS),
@@ -352,6 +359,9 @@ def to_stored(problem: Problem) -> JSONObject:
         "cases": cases,
         "cases_left_out": len(problem.cases) - len(cases),
         "original": None if problem.blank is None else truncate(problem.blank.original, _MAX_TEXT_CHARS),
+        "reference": None if reference is None else truncate(reference, _MAX_TEXT_CHARS),
+        "reference_files": reference_files(problem),
+        "tests_to_fix": [] if problem.instance is None else list(problem.instance.fail_to_pass),
     }
     return {name: value for name, value in fields.items() if value not in (None, [], 0)}
 
@@ -364,8 +374,11 @@ def parse_stored(fields: JSONObject) -> StoredProblem:
     """
     try:
         texts: JSONObject = {name: _text(fields[name]) for name in ("id", "prompt", "language")}
-        optional = (name for name in ("category", "difficulty", "tests", "original") if fields.get(name) is not None)
-        texts.update({name: _text(fields[name]) for name in optional})
+        for name in ("category", "difficulty", "tests", "original", "reference"):
+            if fields.get(name) is not None:
+                texts[name] = _text(fields[name])
+        for name in ("reference_files", "tests_to_fix"):
+            texts[name] = tuple(map(_text, fields.get(name, ())))
         cases = tuple(Case(_text(case["stdin"]), _text(case["expected_output"])) for case in fields.get("cases", ()))
         return StoredProblem(**texts, cases=cases, cases_left_out=int(fields.get("cases_left_out", 0)))
     except (KeyError, TypeError, AttributeError) as error:

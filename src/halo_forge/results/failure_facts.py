@@ -1,0 +1,180 @@
+"""Finds plain facts about an agent's episode that may explain a failure. No model is asked, and nothing is run.
+
+A fact is an observation, not a cause: `count_facts` therefore counts it among the passed episodes too.
+benchmarks/view.py has the rule by which the facts were chosen, and docs/reference/report.md defines them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+
+from halo_forge.episode import Call, Ending, Step
+from halo_forge.problems.jsonl import StoredProblem
+from halo_forge.problems.references import changed_files
+from halo_forge.types import Outcome, Sample, SampleForm, Verdict
+
+_REPEATS = 3
+_LONGEST_COMMAND = 200  # characters that an outline keeps of the last command
+_FAILED_TEST = re.compile(r"^(.+): (?:failed|skipped|did not run)$", re.MULTILINE)
+_DOWNLOAD = re.compile(
+    r"""(?:^|[;&|(])[ \t]*+(?:(?:sudo|uv|timeout[ ]\d+|\S*python[\d.]*[ ]-m)[ ]+){0,3}
+    (?: pip[\d.]*[ ]+(?:install|download)(?![^;&|\n]*(?:--no-index|[ ]\.(?:[\s;&|/\[]|$)))
+      | (?:apt|apt-get|apk|conda|mamba|npm|yarn|cargo|gem|go)[ ]+(?:-\S+[ ]+){0,3}(?:install|update|add|get)\b
+      | (?:curl|wget|git[ ]+clone)[ ][^;&|\n]{0,300}?https?://(?!localhost|127\.|0\.0\.0\.0|\[::1\])
+      | git[ ]+(?:fetch|pull)\b
+    )""",
+    re.MULTILINE | re.VERBOSE,
+)
+_DOWNLOAD_WORDS = ("install", "download", "update", " add", " get", "http", "fetch", "pull")
+_NO_NETWORK = ("failure in name resolution", "Network is unreachable", "Could not resolve host", "EAI_AGAIN")
+_HERE_DOCUMENT = re.compile(r"<<-? ?['\"]?(\w+)['\"]?")
+
+
+class Fact(StrEnum):
+    """Something that an episode did."""
+
+    REPEATED = "repeated"
+    NO_CHANGE = "no_change"
+    OTHER_FILES = "other_files"
+    BROKE_TESTS = "broke_tests"
+    NETWORK = "network"
+
+
+@dataclass(frozen=True, slots=True)
+class EpisodeOutline:
+    """What a table shows of an episode. It is small, however long the transcript is.
+
+    Attributes:
+        seconds: the time of the steps; ``None`` if they have none.
+        files: the changed files; ``None`` if the answer is no patch.
+        facts: whether each fact is true. A fact that can't be known for this episode is left out.
+        first_steps: for the true facts that happen in a step, the number of the first such step, from 1.
+    """
+
+    steps: int
+    ending: Ending | None
+    prompt_tokens: int | None
+    n_tokens: int | None
+    seconds: float | None
+    last_command: str | None
+    files: tuple[str, ...] | None
+    facts: Mapping[Fact, bool]
+    first_steps: Mapping[Fact, int]
+
+
+@dataclass(slots=True)
+class FactCount:
+    """How many of the failed and of the passed episodes have a fact, of those for which it can be known."""
+
+    failed: int = 0
+    of_failed: int = 0
+    passed: int = 0
+    of_passed: int = 0
+
+
+def outline_of(sample: Sample, verdict: Verdict | None, problem: StoredProblem | None) -> EpisodeOutline | None:
+    """The outline of a sample's episode; ``None`` if it has none. `verdict` is ``None`` until the sample is judged."""
+    if sample.episode is None:
+        return None
+    steps, ending = sample.episode.steps, sample.episode.ending
+    in_steps = {Fact.REPEATED: _first_repetition(steps), Fact.NETWORK: _first_download(steps)}
+    facts: dict[Fact, bool | None] = {fact: number is not None for fact, number in in_steps.items()}
+    files = None
+    if ending is not None:  # otherwise no answer was collected
+        files = changed_files(sample.text) if sample.form is SampleForm.PATCH else None
+        facts[Fact.NO_CHANGE] = not sample.text.strip()
+        facts[Fact.OTHER_FILES] = _changes_only_other_files(sample, files, problem)
+        facts[Fact.BROKE_TESTS] = _has_broken_tests(verdict, problem)
+    durations = [step.duration_s for step in steps if step.duration_s is not None]
+    last_command = next((step.calls[-1].shown for step in reversed(steps) if step.calls), None)
+    return EpisodeOutline(
+        steps=len(steps),
+        ending=ending,
+        prompt_tokens=sample.prompt_tokens,
+        n_tokens=sample.n_tokens,
+        seconds=sum(durations) if durations and len(durations) == len(steps) else None,
+        last_command=None if last_command is None else last_command[:_LONGEST_COMMAND],
+        files=None if files is None else tuple(files),
+        facts={fact: is_true for fact in Fact if (is_true := facts.get(fact)) is not None},
+        first_steps={fact: number for fact, number in in_steps.items() if number is not None},
+    )
+
+
+def count_facts(episodes: Iterable[tuple[EpisodeOutline, Verdict]]) -> dict[Fact, FactCount]:
+    """The counts of the facts that can be known for some episode. Episodes that could not be judged are left out."""
+    counts = {fact: FactCount() for fact in Fact}
+    for outline, verdict in episodes:
+        if verdict.outcome is Outcome.JUDGE_ERROR:
+            continue
+        for fact, is_true in outline.facts.items():
+            count = counts[fact]
+            if verdict.passed:
+                count.passed += is_true
+                count.of_passed += 1
+            else:
+                count.failed += is_true
+                count.of_failed += 1
+    return {fact: count for fact, count in counts.items() if count.of_failed or count.of_passed}
+
+
+def _first_repetition(steps: Sequence[Step]) -> int | None:
+    """The step at which the same commands first got the same outputs `_REPEATS` times in a row."""
+    before: list[tuple[str, str | None]] = []
+    times = 0
+    for number, step in enumerate(steps, 1):
+        done = [(call.shown, call.output) for call in step.calls]
+        times = times + 1 if done and done == before else 1
+        if times == _REPEATS:
+            return number
+        before = done
+    return None
+
+
+def _first_download(steps: Sequence[Step]) -> int | None:
+    return next((number for number, step in enumerate(steps, 1) if any(map(_uses_network, step.calls))), None)
+
+
+def _uses_network(call: Call) -> bool:
+    # A command that succeeds may only show a source file with these words.
+    if call.exit_code != 0 and call.output and any(words in call.output for words in _NO_NETWORK):
+        return True
+    command = _without_here_documents(call.command)
+    return any(word in command for word in _DOWNLOAD_WORDS) and _DOWNLOAD.search(command) is not None
+
+
+def _without_here_documents(command: str) -> str:
+    """A command without the texts that it writes, which may name any other command."""
+    kept = []
+    at = 0
+    while (start := _HERE_DOCUMENT.search(command, at)) is not None:
+        kept.append(command[at : start.end()])
+        at = command.find(f"\n{start[1]}\n", start.end())
+        if at < 0:
+            return "".join(kept)
+    return "".join(kept) + command[at:]
+
+
+def _changes_only_other_files(sample: Sample, files: Sequence[str] | None, problem: StoredProblem | None) -> bool | None:
+    if problem is None or not problem.reference_files or files is None:
+        return None
+    if not files:
+        return None if sample.text.strip() else False  # a submitted patch need not be one of git
+    return set(files).isdisjoint(problem.reference_files)
+
+
+def _has_broken_tests(verdict: Verdict | None, problem: StoredProblem | None) -> bool | None:
+    """Whether a test fails that passed before the change. Only an instance of SWE-bench says which tests did."""
+    if verdict is None or problem is None or not problem.tests_to_fix:
+        return None
+    if verdict.outcome in (Outcome.ACCEPTED, Outcome.NO_CODE):
+        return False
+    if verdict.outcome is not Outcome.WRONG_ANSWER or verdict.tests_total is None or verdict.tests_passed is None:
+        return None  # the tests did not run to their end
+    failures = verdict.tests_total - verdict.tests_passed
+    if failures > len(problem.tests_to_fix):
+        return True
+    named = _FAILED_TEST.findall(verdict.detail)[:failures]  # the runner's own output follows the names
+    return not set(named) <= set(problem.tests_to_fix)
