@@ -1,33 +1,55 @@
-// Loads the page's data: names and outcomes immediately, and a problem's texts only when they are needed.
+// The page's data: names, outcomes and outlines of episodes at once, and a problem's texts only when they are needed.
+// The texts come from blocks within the file, or from the server of `halo-forge view`. Nothing else differs.
 
-const index = JSON.parse(byId("index").textContent);
-const packed = byId("blocks").textContent.trim();
-const blocks = packed ? packed.split("\n") : [];
-const opened = new Map();
+const UNJUDGED = {
+  P: ["running", "the episode is still being played"],
+  S: ["interrupted", "the run stopped during this episode, and continues it when it is resumed"],
+  Q: ["waiting", "the episode has ended, and waits for its verdict"],
+};
+let index = null;
+let problems = []; // the entries of the index, each with `samples`: by model, in the order of their `index`
+let problemById = new Map();
+let hasEpisodes = false;
 
-const outcomeOf = (letter) => index.letters[letter];
-const wordsOf = (letter) => index.words[outcomeOf(letter)];
-const isRepaired = (problem, model, position) => problem.repaired?.[model].includes(position) ?? false;
-const glyphOf = (letter) => (letter === "A" ? "✓" : letter);
-
-/** The texts of a problem, or null if the report does not include them. */
-function textsOf(number) {
-  if (!blocks[number]) return Promise.resolve(null);
-  if (!opened.has(number)) opened.set(number, unpack(blocks[number]));
-  return opened.get(number);
+function loadIndex(loaded) {
+  index = loaded;
+  problems = index.problems.map((entry, block) => ({ ...entry, block, samples: samplesOf(entry) }));
+  problemById = new Map(problems.map((problem) => [problem.id, problem]));
+  index.unjudged.forEach(addUnjudged);
+  hasEpisodes = problems.some((problem) => problem.samples.flat().some((sample) => sample.episode));
 }
 
-async function unpack(base64) {
-  if (typeof DecompressionStream === "undefined") {
-    throw new Error("this browser is too old to show samples (needs Chrome 80, Firefox 113 or Safari 16.4)");
+function samplesOf(entry) {
+  return entry.outcomes.map((letters, model) => [...letters].map((letter, position) => ({
+    letter,
+    index: entry.indices?.[model][position] ?? position,
+    isRepaired: entry.repaired?.[model].includes(position) ?? false,
+    episode: entry.episodes?.[model][position] ?? null,
+  })));
+}
+
+function addUnjudged({ id, model, ...sample }) {
+  if (!problemById.has(id)) {
+    const problem = { id, counts: index.models.map(() => null), samples: index.models.map(() => []) };
+    problems.push(problem);
+    problemById.set(id, problem);
   }
-  const bytes = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
-  const stream = new Blob([bytes]).stream().pipeThrough(new DecompressionStream("deflate"));
-  return JSON.parse(await new Response(stream).text());
+  const samples = problemById.get(id).samples[model];
+  if (samples.some((other) => other.index === sample.index)) return;
+  samples.push(sample);
+  samples.sort((a, b) => a.index - b.index);
 }
 
+const allModels = () => index.models.map((_, model) => model);
+const sampleAt = (problem, model, at) => problem.samples[model].find((sample) => sample.index === at);
+const isUnjudged = (sample) => sample.letter in UNJUDGED;
+const outcomeOf = (letter) => index.letters[letter] ?? UNJUDGED[letter][0];
+const wordsOf = (letter) => index.words[outcomeOf(letter)] ?? UNJUDGED[letter][1];
+const glyphOf = (letter) => (letter === "A" ? "✓" : letter);
+const spaced = (name) => name.replaceAll("_", " ");
 const keyOf = (model) => "key m" + (model % 8) + (model < 8 ? "" : " again");
-const counted = (number, word) => number.toLocaleString("en") + " " + word + (number === 1 ? "" : "s");
+const grouped = (number) => number.toLocaleString("en");
+const counted = (number, word) => grouped(number) + " " + word + (number === 1 ? "" : "s");
 const passedLater = (problem, model) => problem.later?.[model] ?? 0;
 /** The share of a result's samples that passed in any try. */
 const rateOf = (problem, model) => {
@@ -40,8 +62,90 @@ const passedWords = (problem, model) => {
   return `${passed} of ${samples} passed` + (later ? ` at the first try, ${later} more later` : "");
 };
 
+function duration(seconds) {
+  if (seconds < 10) return `${seconds.toFixed(1)} s`;
+  const whole = Math.round(seconds);
+  const padded = (number) => String(number % 60).padStart(2, "0");
+  if (whole < 60) return `${whole} s`;
+  if (whole < 3600) return `${Math.floor(whole / 60)}m ${padded(whole)}s`;
+  return `${Math.floor(whole / 3600)}h ${padded(Math.floor(whole / 60))}m`;
+}
+
+// A source has two functions:
+//   texts(problem): its task and its answers, or null if the report does not include them
+//   search(text, isWanted): by problem id, true (all its samples match) or, by model, the indices of those that do
+
+function fileSource() {
+  const blocks = byId("blocks").textContent.split("\n");
+  const texts = async (problem) => (blocks[problem.block] ? unpack(blocks[problem.block]) : null);
+
+  async function search(text, isWanted) {
+    const has = finder(text);
+    const found = new Map();
+    for (const problem of problems) {
+      const content = await texts(problem);
+      if (!isWanted()) break;
+      if (has(problem.id) || has(content?.task?.prompt)) {
+        found.set(problem.id, true);
+      } else if (content) {
+        const matching = (answers) => answers.filter((answer) => searchedTexts(answer).some(has));
+        found.set(problem.id, content.answers.map((answers) => matching(answers).map((answer) => answer.index)));
+      }
+    }
+    return found;
+  }
+  return { texts, search };
+}
+
+function serverSource() {
+  let lastSearch = Promise.resolve();
+  function search(text, isWanted) {
+    // One at a time, so that the server does not work on every text that the user has typed over.
+    const next = async () => new Map(isWanted() ? await askServer("search", { text }) : []);
+    lastSearch = lastSearch.then(next, next);
+    return lastSearch;
+  }
+  return { texts: (problem) => askServer("problem", { id: problem.id }), search };
+}
+
+/** The server's answer for the runs that this page shows. */
+async function askServer(route, parameters) {
+  const response = await fetch(`${route}${location.search}&${new URLSearchParams(parameters)}`);
+  if (!response.ok) throw new Error(await response.text());
+  return response.json();
+}
+
+async function unpack(base64) {
+  if (typeof DecompressionStream === "undefined") {
+    throw new Error("this browser is too old to show samples (needs Chrome 80, Firefox 113 or Safari 16.4)");
+  }
+  const binary = atob(base64);
+  const bytes = new Uint8Array(binary.length);
+  for (let at = 0; at < binary.length; at++) bytes[at] = binary.charCodeAt(at);
+  const stream = new Blob([bytes]).stream().pipeThrough(new DecompressionStream("deflate"));
+  return JSON.parse(await new Response(stream).text());
+}
+
+/** A function that says whether a value contains `text`, in any case. */
+function finder(text) {
+  const needle = text.toLowerCase();
+  return (value) => typeof value === "string" && value.toLowerCase().includes(needle);
+}
+
+// The server searches the same texts: see view/search.py.
+const textsOfStep = (step) =>
+  [step.text, step.reasoning, step.formatError, ...step.calls.flatMap((call) => [call.command, call.output])];
+const searchedTexts = (answer) => [
+  answer.text, answer.reasoning, answer.detail, answer.stdout, answer.feedback,
+  ...(answer.episode?.steps ?? []).flatMap(textsOfStep),
+  ...(answer.later ?? []).flatMap(searchedTexts),
+];
+
 function complain(error) {
   const place = byId("trouble");
   place.textContent = "The samples cannot be shown: " + error.message;
   place.hidden = false;
 }
+
+loadIndex(JSON.parse(byId("index").textContent));
+const source = index.server ? serverSource() : fileSource();

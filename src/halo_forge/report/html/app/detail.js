@@ -1,48 +1,73 @@
 // Shows one problem in a dialog: its prompt, and one answer of each result side by side.
 
-let shown = null; // { number, at: position by model }
-let neighbours = []; // numbers of the problems that the list shows, in order
+let shown = null; // { id, at: the index of a sample by model, and perhaps a step of one model }
 
-function openDetail(number, model, position) {
-  const at = index.models.map((_, other) => firstMatch(number, other));
-  if (model !== undefined) at[model] = position;
-  shown = { number, at };
-  const dialog = byId("detail");
-  if (!dialog.open) dialog.showModal();
-  render();
-  dialog.scrollTop = 0;
+/** Open a problem with the first matching sample of each result, or with sample `at`: of `model`, or else of all. */
+function openDetail(problem, at, model) {
+  const firstMatch = (other) => problem.samples[other].find((sample) => matches(problem, other, sample))?.index ?? 0;
+  const isGiven = (other) => at !== undefined && (model ?? other) === other;
+  const place = { id: problem.id, at: allModels().map((other) => (isGiven(other) ? at : firstMatch(other))) };
+  history[shown ? "replaceState" : "pushState"](null, "", linkTo(place));
+  showDetail(place);
 }
 
-function firstMatch(number, model) {
-  const letters = [...index.problems[number].outcomes[model]];
-  return Math.max(0, letters.findIndex((_, position) => matches(number, model, position)));
+async function showDetail(place) {
+  const dialog = byId("detail");
+  const isOther = shown?.id !== place.id || String(shown.at) !== String(place.at);
+  if (!shown) dialog.replaceChildren(make("p", { class: "note loading", id: "detail-title" }, "Loading …"));
+  if (isOther) drawnSteps.clear();
+  shown = place;
+  if (!dialog.open) dialog.showModal();
+  await render();
+  if (shown !== place) return;
+  if (place.step) byId(stepId(place.model, place.step))?.scrollIntoView();
+  else dialog.scrollTop = 0;
+}
+
+function closeDetail() {
+  shown = null;
+  byId("detail").close();
+}
+
+function setUpDetail() {
+  byId("detail").addEventListener("close", () => {
+    if (!shown || byId("detail").open) return; // a link has closed it
+    shown = null;
+    history.replaceState(null, "", linkTo(null));
+  });
 }
 
 async function render() {
-  const { number, at } = shown;
-  const problem = index.problems[number];
+  const place = shown;
   const dialog = byId("detail");
   let texts = null;
   try {
-    texts = await textsOf(number);
+    texts = await source.texts(problemById.get(place.id));
   } catch (error) {
     complain(error);
     dialog.close();
     return;
   }
-  if (shown.number !== number) return; // the user has opened another problem
-  const focus = dialog.contains(document.activeElement) ? document.activeElement.dataset.role : undefined;
-  const models = index.models.map((_, model) => model).filter((model) => problem.outcomes[model].length);
-  const original = texts?.task?.original;
-  const task = taskParts(texts && texts.task, problem.language ?? "", texts?.answers.flat().every((answer) => answer.episode));
-  dialog.replaceChildren(
-    heading(number, problem),
-    ...task,
+  const problem = problemById.get(place.id);
+  if (shown !== place || !problem) return; // the user has opened another problem
+  const views = allModels().filter((model) => problem.samples[model].length).map((model) => {
+    const sample = sampleAt(problem, model, place.at[model]) ?? problem.samples[model][0];
+    return { model, sample, answer: texts?.answers[model].find((answer) => answer.index === sample.index) };
+  });
+  const parts = views.some((view) => view.answer?.episode) ? episodeParts(problem, views, texts.task) : sampleParts(problem, views, texts);
+  const scrolled = dialog.scrollTop;
+  keepingFocus(dialog, () => dialog.replaceChildren(heading(problem, place), ...parts));
+  dialog.scrollTop = scrolled;
+}
+
+function sampleParts(problem, views, texts) {
+  const task = texts?.task;
+  return [
+    ...(task ? [promptPart(task, problem.language, !task.original), ...testParts(task, problem.language)] : []),
     texts ? "" : make("p", { class: "note" }, "The texts of this problem are not in this file."),
-    make("div", { class: "columns" }, original ? originalColumn(original, problem.language) : "",
-      ...models.map((model) => column(problem, model, at[model], texts))),
-  );
-  if (focus) dialog.querySelector(`[data-role="${focus}"]`)?.focus();
+    make("div", { class: "columns" }, task?.original ? originalColumn(task.original, problem.language) : "",
+      ...views.map((view) => column(problem, view, task))),
+  ];
 }
 
 /** The function as the repository has it. Its prompt is mostly the rest of its file, and stays closed. */
@@ -51,10 +76,13 @@ function originalColumn(original, language) {
     make("h3", {}, "The original function"), box("Original function", coloured(original, language ?? ""), "code"));
 }
 
-function heading(number, problem) {
-  const at = neighbours.indexOf(number);
-  const go = (step, words, role) => make("button", { type: "button", "data-role": role, "aria-label": words + " problem",
-    disabled: !(at + step in neighbours) || at < 0, click: () => openDetail(neighbours[at + step]) }, words);
+function heading(problem, place) {
+  const position = listed.findIndex((item) => item.problem.id === problem.id && (item.at ?? place.at[0]) === place.at[0]);
+  const go = (step, words, role) => {
+    const item = position < 0 ? undefined : listed[position + step];
+    return make("button", { type: "button", "data-role": role, "aria-label": `${words} ${hasEpisodes ? "episode" : "problem"}`,
+      disabled: !item, click: () => openDetail(item.problem, item.at) }, words);
+  };
   const close = make("button", { type: "button", "data-role": "close", class: "quiet",
     click: () => byId("detail").close() }, "Close");
   const about = [problem.category, problem.language].filter(Boolean).join(" · ");
@@ -63,11 +91,16 @@ function heading(number, problem) {
     make("div", { class: "buttons" }, go(-1, "Previous", "back"), go(1, "Next", "on"), close));
 }
 
-function taskParts(task, language, isOfAgents) {
-  if (!task) return [];
-  // An agent never gets this prompt; its episode has its own.
-  const parts = isOfAgents ? [] : [make("details", { open: !task.original }, make("summary", {}, "Prompt"), box("Prompt", answerNodes(task.prompt, language, false)))];
-  if (task.tests) parts.push(make("details", {}, make("summary", {}, "Tests"), box("Tests", coloured(task.tests, language))));
+function promptPart(task, language, isOpen) {
+  return make("details", { open: isOpen }, make("summary", {}, "Prompt"), box("Prompt", answerNodes(task.prompt, language ?? "", false)));
+}
+
+function testParts(task, language) {
+  const parts = [];
+  if (task.tests) {
+    const tests = task.tests.startsWith("diff --git ") ? patchBox(task.tests, "Tests") : box("Tests", coloured(task.tests, language ?? ""));
+    parts.push(make("details", {}, make("summary", {}, "Tests"), tests));
+  }
   if (task.cases.length || task.casesLeftOut) parts.push(casesPart(task));
   return parts;
 }
@@ -82,23 +115,21 @@ function casesPart(task) {
   return part;
 }
 
-function column(problem, model, position, texts) {
-  const letters = problem.outcomes[model];
-  const letter = letters[position];
-  const answer = texts && texts.answers[model][position];
-  const count = problem.counts[model];
+function column(problem, { model, sample, answer }, task) {
   const part = make("section", { class: "column", "aria-label": index.models[model] },
-    make("h3", {}, make("i", { class: keyOf(model) }), ...visible(index.models[model]),
-      make("small", {}, count ? passedWords(problem, model) : "")),
-    picker(letters, model, position, answer));
-  if (answer?.later) part.append(conversation([{ ...answer, letter }, ...answer.later], texts.task, problem.language));
-  else part.append(outcomeLine(letter, answer?.episode), ...(answer ? answerParts(answer, texts.task, problem.language) : []));
+    modelHeading(problem, model), picker(problem.samples[model], model, sample));
+  if (answer?.later) part.append(conversation([answer, ...answer.later], task, problem.language));
+  else part.append(outcomeLine(sample.letter), ...(answer ? answerParts(answer, task, problem.language) : []));
   return part;
 }
 
-function outcomeLine(letter, episode) {
-  return make("p", {}, make("b", { class: "outcome o-" + outcomeOf(letter) }, outcomeOf(letter).replaceAll("_", " ")),
-    " ", episode && letter === "N" ? "no editable file was changed" : wordsOf(letter));
+function modelHeading(problem, model) {
+  return make("h3", {}, make("i", { class: keyOf(model) }), ...visible(index.models[model]),
+    make("small", {}, problem.counts[model] ? passedWords(problem, model) : ""));
+}
+
+function outcomeLine(letter, words = wordsOf(letter)) {
+  return make("p", {}, make("b", { class: "outcome o-" + outcomeOf(letter) }, spaced(outcomeOf(letter))), " ", words);
 }
 
 /** The tries of a sample in their order, with what the model was told between them and what it then changed. */
@@ -123,25 +154,27 @@ function conversation(tries, task, language) {
 }
 
 /** The controls that choose which sample of a result is shown: the previous one, the next one, or any. */
-function picker(letters, model, position, answer) {
+function picker(samples, model, sample) {
   const name = index.models[model];
+  const position = samples.indexOf(sample);
   const go = (to) => {
-    shown.at[model] = to;
+    shown = { id: shown.id, at: shown.at.map((at, other) => (other === model ? samples[to].index : at)) };
+    history.replaceState(null, "", linkTo(shown));
     render();
   };
   const step = (by, words, sign) => make("button", { type: "button", "data-role": `step${by}-${model}`,
-    "aria-label": `${words} sample of ${name}`, disabled: !letters[position + by], click: () => go(position + by) }, sign);
+    "aria-label": `${words} sample of ${name}`, disabled: !samples[position + by], click: () => go(position + by) }, sign);
+  const total = Math.max(samples.length, samples[samples.length - 1].index + 1);
   const select = make("select", { "aria-label": `Sample of ${name}`, "data-role": `pick-${model}`,
     change: (event) => go(Number(event.target.value)) },
-    ...[...letters].map((letter, i) => make("option", { value: String(i), selected: i === position },
-      `sample ${i + 1} of ${letters.length}: ${outcomeOf(letter).replaceAll("_", " ")}`)));
+    ...samples.map((one, i) => make("option", { value: String(i), selected: i === position },
+      `sample ${one.index + 1} of ${total}: ${spaced(outcomeOf(one.letter))}`)));
   return make("div", { class: "picker" }, step(-1, "Previous", "‹"), select, step(1, "Next", "›"));
 }
 
 function answerParts(answer, task, language) {
-  if (answer.episode) return episodeParts(answer, task, language);
   const title = { completion: "Answer (continues where the prompt ends)", patch: "Patch" }[answer.form] ?? "Answer";
-  const text = [make("h4", {}, title), answerBox(answer, language)];
+  const text = [answer.reasoning ? folded("Thinking", answer.reasoning) : "", make("h4", {}, title), answerBox(answer, language)];
   const judged = [facts(answer), ...verdictParts(answer, task)];
   return task?.original ? [...text, ...judged] : [...judged, ...text];
 }
@@ -154,7 +187,7 @@ function verdictParts(answer, task) {
 }
 
 function answerBox(answer, language) {
-  if (answer.form === "patch") return patchBox(answer.text);
+  if (answer.form === "patch") return patchBox(answer.text, "Final diff");
   const nodes = answerNodes(answer.text, language ?? "", answer.form === "completion");
   return nodes.length ? box("Answer", nodes, "code") : make("p", { class: "note" }, "The answer is empty.");
 }
@@ -170,14 +203,22 @@ function outputParts(answer, task) {
 }
 
 function facts(answer) {
-  const list = make("dl", { class: "facts" });
-  const add = (name, value) => value !== undefined && list.append(make("div", {}, make("dt", {}, name), make("dd", {}, String(value))));
   const seconds = (value) => value === undefined ? undefined : value.toFixed(value < 10 ? 2 : 1) + " s";
-  add("tests passed", answer.total === undefined ? undefined : `${answer.passed} of ${answer.total}`);
-  add("CPU time", seconds(answer.cpu));
-  add("judging took", seconds(answer.wall));
-  add("tokens", answer.tokens === undefined ? undefined : answer.tokens + (answer.thinking ? ` (${answer.thinking} thinking)` : ""));
-  add("ended", { stop: "by itself", length: "at the token limit", context: "prompt too long", content_filter: "withheld", error: "the server failed" }[answer.finish]);
-  add("seed", answer.seed);
-  return list;
+  return figureList({
+    "tests passed": testsPassed(answer),
+    "CPU time": seconds(answer.cpu),
+    "judging took": seconds(answer.wall),
+    tokens: answer.tokens === undefined ? undefined : answer.tokens + (answer.thinking ? ` (${answer.thinking} thinking)` : ""),
+    ended: { stop: "by itself", length: "at the token limit", context: "prompt too long", content_filter: "withheld", error: "the server failed" }[answer.finish],
+    seed: answer.seed,
+  });
+}
+
+const testsPassed = (answer) => (answer.total === undefined ? undefined : `${answer.passed} of ${answer.total}`);
+
+/** The values that are known, each after its name. */
+function figureList(figures) {
+  const known = Object.entries(figures).filter(([, value]) => value !== undefined);
+  return make("dl", { class: "facts" },
+    ...known.map(([name, value]) => make("div", {}, make("dt", {}, name), make("dd", {}, String(value)))));
 }

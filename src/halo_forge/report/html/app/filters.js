@@ -1,143 +1,163 @@
-// Filters and sorts the problems and samples that the list shows.
+// Filters the problems and samples that the list shows, and has the controls for that.
 
-const wanted = { outcomes: new Set(), text: "", category: "", kind: "all", order: "given" };
-let hits = null; // by problem: true (all its samples) or, by model, a set of positions; null without a text
+const noFilter = () =>
+  ({ outcome: [], ending: [], fact: [], text: "", model: "", category: "", show: "", order: "", sort: "" });
+let wanted = noFilter(); // its keys are those of a link
+let hits = null; // what the source found for `wanted.text`; null without a text
 
 const solvedBy = (problem, model) => rateOf(problem, model) > 0;
-const known = (problem) => index.models.map((_, model) => model).filter((model) => problem.counts[model] !== null);
+const known = (problem) => allModels().filter((model) => problem.counts[model] !== null);
 const ratesOf = (problem) => known(problem).map((model) => rateOf(problem, model));
-const KINDS = {
-  all: ["all problems", () => true],
-  solved: ["solved", (problem) => known(problem).some((model) => solvedBy(problem, model))],
-  unsolved: ["never solved", (problem) => !known(problem).some((model) => solvedBy(problem, model))],
+const isSolved = (problem) => known(problem).some((model) => solvedBy(problem, model));
+const differ = (values) => new Set(values).size > 1;
+const isComparison = index.models.length > 1;
+const KINDS = new Map(Object.entries({
+  "": ["all problems", () => true],
+  solved: ["solved", isSolved],
+  unsolved: ["never solved", (problem) => known(problem).length > 0 && !isSolved(problem)],
   sometimes: ["solved by some samples only", (problem) => ratesOf(problem).some((rate) => rate > 0 && rate < 1)],
-  ...(index.problems.some((problem) => problem.repaired) && { repaired: ["repaired in a later try", (problem) => "repaired" in problem] }),
-  ...(index.models.length > 1 && {
-    apart: ["results differ", (problem) => new Set(ratesOf(problem)).size > 1],
-    sides: ["solved by some results only", (problem) => new Set(known(problem).map((model) => solvedBy(problem, model))).size > 1],
+  repaired: ["repaired in a later try", (problem) => "repaired" in problem],
+  ...(isComparison && {
+    apart: ["results differ", (problem) => differ(ratesOf(problem))],
+    sides: ["solved by some results only", (problem) => differ(ratesOf(problem).map(Boolean))],
   }),
-};
+}));
 const mean = (problem) => ratesOf(problem).reduce((a, b) => a + b, 0) / (known(problem).length || 1);
 const spread = (problem) => known(problem).length ? Math.max(...ratesOf(problem)) - Math.min(...ratesOf(problem)) : 0;
-const ORDERS = {
-  given: ["as given", null],
+const ORDERS = new Map(Object.entries({
+  "": ["as given", () => 0],
   hardest: ["hardest first", (a, b) => mean(a) - mean(b)],
   easiest: ["easiest first", (a, b) => mean(b) - mean(a)],
-  ...(index.models.length > 1 && { gap: ["largest difference first", (a, b) => spread(b) - spread(a)] }),
+  ...(isComparison && { gap: ["largest difference first", (a, b) => spread(b) - spread(a)] }),
+}));
+/** The filters that are rows of chips: the values that a sample has for each. */
+const CHIPS = {
+  outcome: (sample) => [outcomeOf(sample.letter)],
+  ending: (sample) => (sample.episode?.ending ? [sample.episode.ending] : []),
+  fact: (sample) => sample.episode?.facts ?? [],
 };
+const SELECTS = ["model", "category", "show", "order"];
 
 /** Whether one sample matches the current filters. */
-function matches(number, model, position) {
-  const letter = index.problems[number].outcomes[model][position];
-  if (wanted.outcomes.size && !wanted.outcomes.has(letter)) return false;
+function matches(problem, model, sample) {
+  if (wanted.model && wanted.model !== index.models[model]) return false;
+  for (const key in CHIPS) {
+    if (wanted[key].length && !CHIPS[key](sample).some((value) => wanted[key].includes(value))) return false;
+  }
   if (hits === null) return true;
-  const hit = hits.get(number);
-  return hit === true || Boolean(hit && hit[model].has(position));
+  const hit = hits.get(problem.id);
+  return hit === true || Boolean(hit?.[model].includes(sample.index));
 }
 
-/** Numbers of the problems that are shown, in order, and how many samples they have that match. */
-function chosen() {
-  const numbers = [];
-  let samples = 0;
-  index.problems.forEach((problem, number) => {
-    if (wanted.category && (problem.category ?? "") !== wanted.category) return;
-    if (!KINDS[wanted.kind][1](problem)) return;
-    if (hits !== null && !hits.has(number)) return;
-    let found = 0;
-    problem.outcomes.forEach((letters, model) => {
-      for (let position = 0; position < letters.length; position++) found += matches(number, model, position);
-    });
-    if (!found && (wanted.outcomes.size || (hits !== null && hits.get(number) !== true))) return;
-    samples += found;
-    numbers.push(number);
+const matchesOf = (problem) =>
+  problem.samples.flatMap((samples, model) => samples.filter((sample) => matches(problem, model, sample)));
+
+/** The problems that are shown, in order. */
+function chosenProblems() {
+  const isOfKind = (KINDS.get(wanted.show) ?? KINDS.get(""))[1];
+  const needsSample = Object.keys(CHIPS).some((key) => wanted[key].length);
+  const chosen = problems.filter((problem) => {
+    if (wanted.category && problem.category !== wanted.category) return false;
+    if (!isOfKind(problem)) return false;
+    const matchesWhole = !needsSample && (hits === null || hits.get(problem.id) === true);
+    return matchesWhole || matchesOf(problem).length > 0;
   });
-  const order = ORDERS[wanted.order][1];
-  if (order) numbers.sort((a, b) => order(index.problems[a], index.problems[b]));
-  return { numbers, samples };
+  return chosen.sort((ORDERS.get(wanted.order) ?? ORDERS.get(""))[1]);
 }
 
-/** Search all problems for the text, which loads each one's texts. Stops when the user types another text. */
-async function search(text, said) {
-  const needle = text.toLowerCase();
-  const has = (value) => typeof value === "string" && value.toLowerCase().includes(needle);
-  const found = new Map();
-  for (let number = 0; number < index.problems.length; number++) {
-    const texts = await textsOf(number);
-    if (wanted.text !== text) return null;
-    if (number % 50 === 49) said(number + 1);
-    if (has(index.problems[number].id) || (texts && texts.task && has(texts.task.prompt))) {
-      found.set(number, true);
-    } else if (texts) {
-      const sets = texts.answers.map((answers) => new Set(answers.flatMap((answer, position) =>
-        [answer, ...(answer.later ?? [])].some((one) => [one.text, one.detail, one.stdout, one.feedback].some(has)) ? [position] : [])));
-      if (sets.some((set) => set.size)) found.set(number, sets);
-    }
-  }
-  return found;
+/** Show the list for other filters, and put them into the address. */
+function changeFilters(changes) {
+  const isOtherText = "text" in changes && changes.text !== wanted.text;
+  wanted = { ...wanted, ...changes };
+  page = 0;
+  history.replaceState(null, "", linkTo(shown));
+  showControls();
+  return isOtherText ? searchAndShow() : showList();
 }
 
-function setUpFilters(changed) {
-  const letters = Object.keys(index.letters).filter((letter) =>
-    index.problems.some((problem) => problem.outcomes.some((found) => found.includes(letter))));
-  for (const letter of letters) {
-    const button = make("button", { type: "button", "aria-pressed": "false", class: "chip", title: wordsOf(letter) },
-      make("i", { class: "swatch o-" + outcomeOf(letter), "aria-hidden": "true" }), outcomeOf(letter).replaceAll("_", " "));
-    button.addEventListener("click", () => {
-      const on = !wanted.outcomes.has(letter);
-      wanted.outcomes[on ? "add" : "delete"](letter);
-      button.setAttribute("aria-pressed", String(on));
-      changed();
-    });
-    byId("outcome-filter").append(button);
-  }
-  byId("outcome-filter").hidden = letters.length < 2;
-  const categories = [...new Set(index.problems.map((problem) => problem.category ?? ""))].sort();
-  fill("category-filter", [["", "all"], ...categories.filter(Boolean).map((name) => [name, name])]);
-  byId("category-filter").parentElement.hidden = categories.length < 2;
-  fill("kind-filter", Object.entries(KINDS).map(([key, [words]]) => [key, words]));
-  fill("order", Object.entries(ORDERS).map(([key, [words]]) => [key, words]));
-  for (const [id, key] of [["category-filter", "category"], ["kind-filter", "kind"], ["order", "order"]]) {
-    byId(id).addEventListener("change", (event) => {
-      wanted[key] = event.target.value;
-      changed();
-    });
-  }
-  let waiting = 0;
-  byId("text-filter").addEventListener("input", (event) => {
-    clearTimeout(waiting);
-    const text = event.target.value.trim();
-    waiting = setTimeout(() => look(text, changed), 200);
-  });
-  const form = byId("filters");
-  form.addEventListener("submit", (event) => event.preventDefault());
-  form.addEventListener("reset", () => {
-    Object.assign(wanted, { outcomes: new Set(), text: "", category: "", kind: "all", order: "given" });
-    hits = null;
-    form.querySelectorAll("[aria-pressed]").forEach((button) => button.setAttribute("aria-pressed", "false"));
-    setTimeout(changed); // after the fields are reset to their defaults
-  });
-  form.hidden = index.problems.length === 0;
-}
-
-function fill(id, choices) {
-  byId(id).replaceChildren(...choices.map(([value, words]) => make("option", { value }, words)));
-}
-
-async function look(text, changed) {
-  wanted.text = text;
-  if (!text) {
-    hits = null;
-    changed();
-    return;
-  }
-  const status = byId("status");
-  status.textContent = "searching …";
+async function searchAndShow({ isQuiet = false } = {}) {
+  const { text } = wanted;
+  const isWanted = () => wanted.text === text;
+  if (text && !isQuiet) byId("status").textContent = "searching …";
   try {
-    const found = await search(text, (done) => (status.textContent = "searching … " + done + " problems"));
-    if (found === null) return;
+    const found = text ? await source.search(text, isWanted) : null;
+    if (!isWanted()) return;
     hits = found;
-    changed();
+    showList();
   } catch (error) {
     complain(error);
   }
+}
+
+/** Make the controls show what there is to choose from, and what is chosen. */
+function showControls() {
+  const samples = problems.flatMap((problem) => problem.samples.flat());
+  const outcomes = [...Object.keys(UNJUDGED), ...Object.keys(index.letters)];
+  keepingFocus(byId("filters"), () => {
+    showChips("outcome", samples, outcomes.map((letter) => [outcomeOf(letter), spaced(outcomeOf(letter)), wordsOf(letter)]));
+    showChips("ending", samples, Object.entries(index.endings).map(([name, meaning]) => [name, spaced(name), meaning]));
+    showChips("fact", samples, Object.entries(index.facts).map(([name, words]) => [name, ...words]));
+  });
+  const named = (names) => names.map((name) => [name, name]);
+  const titles = (choices) => [...choices].map(([key, [title]]) => [key, title]);
+  const categories = [...new Set(problems.map((problem) => problem.category ?? ""))].sort();
+  const hasRepairs = problems.some((problem) => problem.repaired);
+  showSelect("model", isComparison, [["", "any result"], ...named(index.models)]);
+  showSelect("category", categories.length > 1, [["", "all"], ...named(categories.filter(Boolean))]);
+  showSelect("show", true, titles(KINDS).filter(([key]) => key !== "repaired" || hasRepairs));
+  showSelect("order", !hasEpisodes || isComparison, titles(ORDERS));
+  byId("filters").hidden = problems.length === 0;
+}
+
+/** `choices` has a value, a title and a meaning for each chip. Only those that occur or are chosen are shown. */
+function showChips(key, samples, choices) {
+  const counts = new Map();
+  for (const value of samples.flatMap(CHIPS[key])) counts.set(value, (counts.get(value) ?? 0) + 1);
+  const chips = choices.filter(([value]) => counts.has(value) || wanted[key].includes(value)).map(([value, title, meaning]) => {
+    const isOn = wanted[key].includes(value);
+    const toggled = isOn ? wanted[key].filter((other) => other !== value) : [...wanted[key], value];
+    const attributes = { type: "button", class: "chip", title: meaning, "aria-pressed": String(isOn), "data-role": `${key}-${value}` };
+    return make("button", { ...attributes, click: () => changeFilters({ [key]: toggled }) },
+      key === "outcome" ? make("i", { class: "swatch o-" + value }) : "",
+      title, make("span", { class: "count", "aria-hidden": "true" }, grouped(counts.get(value) ?? 0)));
+  });
+  const group = byId(`${key}-filter`);
+  group.replaceChildren(group.firstElementChild, ...chips);
+  group.hidden = !wanted[key].length && [...counts.values()].every((count) => count === samples.length);
+}
+
+function showSelect(key, isUseful, choices) {
+  const select = byId(`${key}-filter`);
+  const isSame = choices.length === select.length && choices.every(([value], at) => select[at].value === value);
+  if (!isSame) select.replaceChildren(...choices.map(([value, title]) => make("option", { value }, title)));
+  select.value = wanted[key];
+  select.parentElement.hidden = !isUseful && !wanted[key];
+}
+
+/** Save the ids of the problems that the list shows, one on each line, as --only reads them. */
+function saveIds() {
+  const plain = (problem) => (index.hasBenchmarks ? problem.id.replace(`${problem.category}: `, "") : problem.id);
+  const ids = new Set(listed.map((item) => plain(item.problem)));
+  const address = URL.createObjectURL(new Blob([...ids].map((id) => id + "\n"), { type: "text/plain" }));
+  make("a", { href: address, download: "ids.txt" }).click();
+  URL.revokeObjectURL(address);
+  byId("saved").hidden = false;
+}
+
+function setUpFilters() {
+  for (const key of SELECTS) {
+    byId(`${key}-filter`).addEventListener("change", (event) => changeFilters({ [key]: event.target.value }));
+  }
+  let typing = 0;
+  byId("text-filter").addEventListener("input", (event) => {
+    clearTimeout(typing);
+    typing = setTimeout(() => changeFilters({ text: event.target.value.trim() }), 200);
+  });
+  byId("filters").addEventListener("submit", (event) => event.preventDefault());
+  byId("clear").addEventListener("click", () => {
+    clearTimeout(typing);
+    byId("text-filter").value = "";
+    changeFilters(noFilter());
+  });
+  byId("save-ids").addEventListener("click", saveIds);
 }

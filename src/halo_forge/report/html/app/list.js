@@ -1,62 +1,86 @@
-// The list: a page of problems, each with a cell for every sample.
+// The list: a page of problems with a cell for every sample, or a page of the table of episodes.
 
-const PAGE = 25;
+const PROBLEMS_PER_PAGE = 25;
+const EPISODES_PER_PAGE = 50;
 const MOST_CELLS = 50;
+const MOST_COLUMNS = 4; // the samples of more results are put below each other
 let page = 0;
+let listed = []; // on all pages, in order: { problem }, and for an episode also `at`, its index
 
 function showList() {
-  const { numbers, samples } = chosen();
-  neighbours = numbers;
-  const pages = Math.max(1, Math.ceil(numbers.length / PAGE));
+  const chosen = chosenProblems();
+  listed = hasEpisodes ? episodeRows(chosen) : chosen.map((problem) => ({ problem }));
+  const size = hasEpisodes ? EPISODES_PER_PAGE : PROBLEMS_PER_PAGE;
+  const pages = Math.max(1, Math.ceil(listed.length / size));
   page = Math.min(page, pages - 1);
-  const from = page * PAGE;
-  byId("problems").replaceChildren(...numbers.slice(from, from + PAGE).map(row));
-  byId("problems").start = from + 1;
-  const all = index.problems.reduce((sum, problem) => sum + problem.outcomes.join("").length, 0);
-  byId("status").textContent = counted(numbers.length, "problem") + " of " + index.problems.length.toLocaleString("en") +
-    (all ? ", " + counted(samples, "sample") + " of " + all.toLocaleString("en") : "");
+  const items = listed.slice(page * size, (page + 1) * size);
+  const list = hasEpisodes ? episodeTable(items) : problemList(items, page * size + 1);
+  keepingFocus(byId("problems"), () => byId("problems").replaceChildren(list));
+  byId("h-samples").textContent = hasEpisodes ? "Episodes" : "Problems and samples";
+  byId("text-filter").placeholder = hasEpisodes ? "in commands, outputs, thinking, diffs" : "in prompts, answers, messages";
+  byId("status").textContent = statusWords(chosen);
+  byId("save-ids").disabled = listed.length === 0;
   byId("pages").hidden = pages < 2;
   byId("page-at").textContent = `Page ${page + 1} of ${pages}`;
   byId("page-back").disabled = page === 0;
   byId("page-on").disabled = page === pages - 1;
 }
 
-function row(number) {
-  const problem = index.problems[number];
-  const about = [problem.category, problem.language].filter(Boolean).join(" · ");
-  const title = problem.outcomes.some(Boolean)
-    ? make("button", { type: "button", class: "open", "data-problem": String(number) }, ...nameNodes(problem.id))
-    : make("span", {}, ...nameNodes(problem.id));
-  return make("li", {}, make("div", { class: "who" }, title, make("small", {}, ...visible(about))),
-    make("div", { class: "strips" }, ...index.models.map((_, model) => strip(number, problem, model))));
+function statusWords(chosen) {
+  const all = problems.reduce((sum, problem) => sum + problem.samples.flat().length, 0);
+  const matching = chosen.reduce((sum, problem) => sum + matchesOf(problem).length, 0);
+  const samples = all ? `, ${counted(matching, hasEpisodes ? "episode" : "sample")} of ${grouped(all)}` : "";
+  return `${counted(chosen.length, "problem")} of ${grouped(problems.length)}${samples}`;
 }
 
-function strip(number, problem, model) {
+function problemList(items, start) {
+  const inColumns = isComparison && index.models.length <= MOST_COLUMNS;
+  const names = index.models.map((name, model) => make("span", {}, make("i", { class: keyOf(model) }), ...visible(name)));
+  return make("div", { class: inColumns ? "in-columns" : "" },
+    isComparison ? make("div", { class: "problem-head" }, make("div", { class: "strips" }, ...names)) : "",
+    make("ol", { class: "problems", start }, ...items.map((item) => problemRow(item.problem))));
+}
+
+function problemRow(problem) {
+  const about = [problem.category, problem.language].filter(Boolean).join(" · ");
+  const title = problem.samples.flat().length
+    ? make("button", { type: "button", class: "open", "data-role": `open-${problem.block}`, click: () => openDetail(problem) }, ...nameNodes(problem.id))
+    : make("span", {}, ...nameNodes(problem.id));
+  return make("li", {}, make("div", { class: "who" }, title, make("small", {}, ...visible(about))),
+    make("div", { class: "strips" }, ...allModels().map((model) => strip(problem, model))));
+}
+
+function strip(problem, model) {
   const count = problem.counts[model];
   const name = index.models[model];
   const words = count ? `${count[0]}/${count[1]}` : "n/a";
-  const later = (position) => (isRepaired(problem, model, position) ? ", and passed in a later try" : "");
-  const cells = [...problem.outcomes[model]].slice(0, MOST_CELLS).map((letter, position) => make("button", {
-    type: "button", tabindex: position ? "-1" : "0", title: wordsOf(letter) + later(position),
-    class: "cell o-" + outcomeOf(letter) + (matches(number, model, position) ? "" : " off") + (later(position) ? " repaired" : ""),
-    "aria-label": `${name}, sample ${position + 1}: ${outcomeOf(letter).replaceAll("_", " ")}${later(position)}`,
-    "data-problem": String(number), "data-model": String(model), "data-position": String(position),
-  }, glyphOf(letter)));
-  const more = problem.outcomes[model].length - cells.length;
+  const cells = problem.samples[model].slice(0, MOST_CELLS).map((sample, position) => {
+    const later = sample.isRepaired ? ", and passed in a later try" : "";
+    return make("button", {
+      type: "button", tabindex: position ? "-1" : "0", title: wordsOf(sample.letter) + later,
+      class: "cell o-" + outcomeOf(sample.letter) + (matches(problem, model, sample) ? "" : " off") + (later ? " repaired" : ""),
+      "aria-label": `${name}, sample ${sample.index + 1}: ${spaced(outcomeOf(sample.letter))}${later}`,
+      "data-position": String(position), "data-role": `cell-${problem.block}-${model}-${position}`,
+      click: () => openDetail(problem, sample.index, model),
+    }, glyphOf(sample.letter));
+  });
+  const more = problem.samples[model].length - cells.length;
   const label = count ? `${name}: ${passedWords(problem, model)}` : `${name}: not judged`;
   return make("div", { class: "strip", role: "group", "aria-label": label },
-    index.models.length > 1 ? make("i", { class: keyOf(model), title: name }) : "",
+    isComparison ? make("i", { class: keyOf(model), title: name }) : "",
     make("span", { class: "rate" }, words), make("span", { class: "cells" }, ...cells, more > 0 ? `+${more}` : ""),
     passedLater(problem, model) ? make("span", { class: "later" }, `+${passedLater(problem, model)} in later tries`) : "");
 }
 
-/** Left and right go from cell to cell, up and down from row to row; the tab key goes from row to row too. */
+/** Left and right go from cell to cell, up and down to the cells above and below; the tab key goes from strip to strip. */
 function moveInList(event) {
   const cell = event.target.closest(".cell");
   const steps = { ArrowLeft: [0, -1], ArrowRight: [0, 1], ArrowUp: [-1, 0], ArrowDown: [1, 0] };
   if (!cell || !steps[event.key]) return;
   event.preventDefault();
-  const strips = [...byId("problems").querySelectorAll(".cells")].filter((strip) => strip.querySelector(".cell"));
+  const leftOf = (cells) => cells.parentElement.offsetLeft;
+  const isInLine = (cells) => cells.querySelector(".cell") && leftOf(cells) === leftOf(cell.parentElement);
+  const strips = [...byId("problems").querySelectorAll(".cells")].filter(isInLine);
   const [down, right] = steps[event.key];
   const strip = strips[strips.indexOf(cell.parentElement) + down];
   if (!strip) return;
@@ -67,24 +91,14 @@ function moveInList(event) {
   next.focus();
 }
 
-byId("problems").addEventListener("click", (event) => {
-  const { problem, model, position } = event.target.closest("[data-problem]")?.dataset ?? {};
-  if (problem === undefined) return;
-  if (model === undefined) openDetail(Number(problem));
-  else openDetail(Number(problem), Number(model), Number(position));
-});
-byId("problems").addEventListener("keydown", moveInList);
-
 function turnPage(by) {
   page += by;
   showList();
   byId("samples").scrollIntoView();
 }
 
-byId("page-back").addEventListener("click", () => turnPage(-1));
-byId("page-on").addEventListener("click", () => turnPage(1));
-setUpFilters(() => {
-  page = 0;
-  showList();
-});
-showList();
+function setUpList() {
+  byId("problems").addEventListener("keydown", moveInList);
+  byId("page-back").addEventListener("click", () => turnPage(-1));
+  byId("page-on").addEventListener("click", () => turnPage(1));
+}

@@ -14,6 +14,13 @@ function make(name, attributes = {}, ...content) {
 
 const byId = (id) => document.getElementById(id);
 
+/** Call `redraw`, and give the focus back to the element within `part` that has the same role as before. */
+function keepingFocus(part, redraw) {
+  const role = part.contains(document.activeElement) ? document.activeElement.dataset.role : undefined;
+  redraw();
+  if (role) part.querySelector(`[data-role="${CSS.escape(role)}"]`)?.focus({ preventScroll: true });
+}
+
 function setUpTheme() {
   const button = byId("theme");
   const system = matchMedia("(prefers-color-scheme: dark)");

@@ -1,0 +1,76 @@
+// Follows the runs of a served page: asks what has changed, and fetches the page again when there are new verdicts.
+// The server says how long to wait in between, so that watching a large run costs no more than watching a small one.
+
+let pageIsDue = 0; // by `performance.now()`: the page is not fetched again before
+
+function followRuns() {
+  pageIsDue = performance.now() + 1000 * index.server.pause;
+  let seen = null;
+  async function poll() {
+    let pause = index.server.interval;
+    try {
+      if (!document.hidden) {
+        const news = await askServer("changes", seen === null ? {} : { seen });
+        await takeNews(news);
+        seen = news.version;
+        pause = news.pause;
+        byId("offline").hidden = true;
+      }
+    } catch (error) {
+      const why = error instanceof TypeError ? "halo-forge view does not answer" : error.message;
+      byId("offline").textContent = `This page is no longer up to date: ${why}.`;
+      byId("offline").hidden = false;
+    }
+    setTimeout(poll, 1000 * pause);
+  }
+  setTimeout(poll, 1000 * index.server.interval);
+}
+
+async function takeNews({ results, unjudged }) {
+  const isStale = results !== index.server.results;
+  const wasGrowing = shown !== null && isGrowing(shown.id);
+  if (isStale && performance.now() >= pageIsDue) {
+    await replacePage();
+  } else if (unjudged && JSON.stringify(unjudged) !== JSON.stringify(index.unjudged)) {
+    // An episode that got its verdict keeps its row until the page has that verdict.
+    const keyOfRow = (row) => JSON.stringify([row.id, row.model, row.index]);
+    const rows = new Map([...(isStale ? index.unjudged : []), ...unjudged].map((row) => [keyOfRow(row), row]));
+    loadIndex({ ...index, unjudged: [...rows.values()] });
+    showControls();
+    showList();
+  } else if (!unjudged) {
+    return;
+  }
+  if (wasGrowing && shown) await render();
+}
+
+const isGrowing = (id) => problemById.get(id)?.samples.flat().some(isUnjudged);
+
+async function replacePage() {
+  const fresh = await fetchDocument(location.pathname + location.search);
+  for (const part of document.querySelectorAll("[data-live]")) {
+    const replacement = fresh.getElementById(part.id);
+    const folds = replacement.querySelectorAll("details");
+    part.querySelectorAll("details").forEach((fold, at) => folds[at]?.toggleAttribute("open", fold.open));
+    if (!part.isEqualNode(replacement)) part.replaceWith(replacement);
+  }
+  document.title = fresh.title;
+  loadIndex(JSON.parse(fresh.getElementById("index").textContent));
+  showControls();
+  const started = performance.now();
+  await searchAndShow({ isQuiet: true });
+  const searching = wanted.text ? index.server.patience * (performance.now() - started) : 0;
+  pageIsDue = performance.now() + 1000 * index.server.pause + searching;
+}
+
+/** A page of the server as an inert document. The policy lets no script turn a text into markup, so the browser does. */
+function fetchDocument(address) {
+  return new Promise((resolve, reject) => {
+    const request = new XMLHttpRequest();
+    request.open("GET", address);
+    request.responseType = "document";
+    request.onload = () => (request.response ? resolve(request.response) : reject(new Error("the runs cannot be read")));
+    request.onerror = () => reject(new TypeError());
+    request.send();
+  });
+}

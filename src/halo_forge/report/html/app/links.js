@@ -1,0 +1,69 @@
+// Keeps the filters and the open sample in the address, after the #, so that each of them has a link.
+
+/** The link to the list with `filters`, and to the problem, samples and step of `place` unless that is null. */
+function linkTo(place, filters = wanted) {
+  const parameters = new URLSearchParams();
+  for (const [key, value] of Object.entries(filters)) {
+    for (const one of [value].flat().filter(Boolean)) parameters.append(key, one);
+  }
+  if (place) {
+    parameters.set("problem", place.id);
+    if (place.at.some(Boolean)) parameters.set("sample", place.at.join("-"));
+    if (place.step) parameters.set("step", place.step);
+    if (place.step && place.model) parameters.set("column", place.model);
+  }
+  return "#" + (String(parameters) || "samples");
+}
+
+/** The link to the list with one more filter. In a comparison, it applies to the result in which it was clicked. */
+function linkToFilter(key, value, model) {
+  return linkTo(null, { ...wanted, [key]: [value], model: isComparison ? index.models[model] : "" });
+}
+
+async function followLink({ isFirst = false } = {}) {
+  const address = location.hash;
+  const parameters = new URLSearchParams(address.slice(1));
+  const filters = noFilter();
+  for (const key in filters) filters[key] = key in CHIPS ? parameters.getAll(key) : parameters.get(key) ?? "";
+  const id = parameters.get("problem");
+  const wasOpen = shown !== null;
+  if (id === null) closeDetail();
+  if (isFirst || linkTo(null, filters) !== linkTo(null)) {
+    const isOtherText = filters.text !== wanted.text;
+    wanted = filters;
+    page = 0;
+    byId("text-filter").value = wanted.text;
+    showControls();
+    await (isOtherText ? searchAndShow() : showList());
+    if (location.hash !== address) return; // the user has moved on during the search
+  }
+  if (id === null) {
+    if (address && !wasOpen) byId("samples").scrollIntoView();
+  } else if (problemById.has(id)) {
+    const at = (parameters.get("sample") ?? "").split("-").map(Number);
+    const step = Number(parameters.get("step"));
+    showDetail({ id, at: allModels().map((model) => at[model] ?? at[0]), step, model: Number(parameters.get("column")) });
+  } else {
+    complain(new Error(`there is no problem ${id} here`));
+  }
+}
+
+function setUpLinks() {
+  addEventListener("hashchange", () => followLink());
+  document.addEventListener("click", (event) => {
+    const segment = event.target.closest("#outcomes .seg");
+    if (segment) {
+      const bars = [...byId("outcomes").querySelectorAll(".label, .seg")];
+      const label = bars.slice(0, bars.indexOf(segment)).findLast((one) => one.matches(".label"));
+      const outcome = [...segment.classList].find((name) => name.startsWith("o-")).slice(2);
+      const model = isComparison && index.models.includes(label.textContent) ? label.textContent : "";
+      location.hash = linkTo(null, { outcome, model });
+    }
+    const link = event.target.closest("main a[href^='#'], a.jump");
+    if (link?.matches(".jump") || link?.hash === location.hash) { // the filters stay as they are
+      event.preventDefault();
+      byId("samples").scrollIntoView();
+      byId("samples").focus({ preventScroll: true });
+    }
+  });
+}
