@@ -1,6 +1,6 @@
 """Which facts explain an agent's failures, and how fast is ``halo-forge view`` with real transcripts?
 
-    python benchmarks/view.py RESULTS [--keep DIR] [--only facts|server]
+    python benchmarks/view.py RESULTS [--keep DIR] [--only facts|server|reading]
 
 RESULTS has trajs/ID/ID.traj.json and logs/ID/report.json of mini-swe-agent 1 on SWE-bench Verified. They are turned
 into a result with their official verdicts. Nothing is executed.
@@ -15,14 +15,25 @@ from __future__ import annotations
 
 import argparse
 import json
+import os
 import re
+import shutil
+import subprocess
+import sys
 import tempfile
+import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
+import psutil
+from machine import measured_on
+from playwright.sync_api import Page, expect, sync_playwright
 from scipy.stats import fisher_exact
 
 from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
@@ -32,13 +43,19 @@ from halo_forge.problems.jsonl import parse_stored, to_stored
 from halo_forge.results.failure_facts import FactCount, count_facts, outline_of
 from halo_forge.results.summary import summarize
 from halo_forge.store import JudgedSample, RunFiles, Times, read_samples_file
+from halo_forge.store.files import lock, unlock
 from halo_forge.store.lines import encode_document, encode_judged, encode_line
+from halo_forge.store.pending import PendingResult, ProblemFacts
+from halo_forge.store.steps import StepLog
 from halo_forge.tasks.project.messages import failure_details
 from halo_forge.tasks.project.reports import Status, TestResult
-from halo_forge.types import FinishReason, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
 
 COMMAND = re.compile(r"```bash\s*\n(.*?)\n```", re.DOTALL)
 EXIT_CODE = re.compile(r"<returncode>(-?\d+)</returncode>")
+SEARCHES = ("RecursionError", "no such text anywhere", "reproduce")  # in few episodes, in none, and in most
+LANES = 8
+WATCHED_S = 60
 ENDINGS = {"Submitted": Ending.FINISHED, "LimitsExceeded": Ending.COST_LIMIT}
 
 
@@ -129,7 +146,8 @@ def print_facts(problems: ProblemSet, judged: list[JudgedSample]) -> None:
     anywhere = FactCount()
     for problem, one in zip(problems.problems, judged, strict=True):
         outline = outline_of(one.sample, one.verdict, parse_stored(to_stored(problem)))
-        assert outline is not None and one.sample.episode is not None
+        assert outline is not None
+        assert one.sample.episode is not None
         outlines.append((outline, one.verdict))
         repeats = repeats_anywhere(one.sample.episode)
         anywhere.passed += repeats and one.verdict.passed
@@ -144,22 +162,126 @@ def print_facts(problems: ProblemSet, judged: list[JudgedSample]) -> None:
         print(f"| {name} | {shares} | {p:.2g} |")
 
 
+@contextmanager
+def viewing(result: Path) -> Iterator[tuple[psutil.Process, str]]:
+    """The process of ``halo-forge view``, and its address."""
+    command = [sys.executable, "-m", "halo_forge", "view", str(result), "--port", "0"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as server:
+        assert server.stdout is not None
+        try:
+            yield psutil.Process(server.pid), server.stdout.readline().strip()
+        finally:
+            server.terminate()
+
+
+def cpu_s(*processes: psutil.Process) -> float:
+    """The CPU time of some processes so far."""
+    return sum(sum(process.cpu_times()[:2]) for process in processes)
+
+
+def peak_mb(process: psutil.Process) -> float:
+    """The most resident memory that a process has had."""
+    return int(Path(f"/proc/{process.pid}/status").read_text().partition("VmHWM:")[2].split()[0]) / 1024
+
+
+def timed(what: str, server: psutil.Process, action: Callable[[], object]) -> None:
+    """Print how long an action in the browser takes, and the server's part of it."""
+    started, used = time.monotonic(), cpu_s(server)
+    action()
+    print(f"  {what}: {time.monotonic() - started:.2f} s, {cpu_s(server) - used:.2f} s of the server's CPU time")
+
+
+def measure_reading(tab: Page, result: Path) -> None:
+    """Open the table, search, and open an episode."""
+
+    def show_table() -> None:
+        tab.goto(address)
+        tab.locator("table.episodes tbody tr").first.wait_for()
+
+    def search(text: str) -> None:
+        before = tab.locator("#status").inner_text()
+        tab.get_by_label("Text").fill(text)
+        expect(tab.locator("#status")).not_to_have_text(re.compile(f"^searching|^{before}$"), timeout=120_000)
+
+    def open_episode() -> None:
+        tab.locator("table.episodes tbody th a").first.click()
+        tab.locator("dialog .speaker").first.wait_for()
+
+    with viewing(result) as (server, address):
+        print(f"  start of the server: {cpu_s(server):.2f} s of CPU time")
+        timed("table, opened at once", server, show_table)
+        timed("table, opened again", server, show_table)
+        for text in SEARCHES:
+            timed(f"search for {text!r}", server, partial(search, text))
+            print(f"    {tab.locator('#status').inner_text()}")
+        timed("an episode", server, open_episode)
+        print(f"  peak memory of the server: {peak_mb(server):.0f} MB")
+
+
+def measure_watching(tab: Page, result: Path) -> None:
+    """Watch a run that has the episodes of `result`, and gets a step each second and a verdict every ten seconds."""
+    finished = RunFiles.of(result)
+    run = json.loads(result.read_bytes())
+    long_ones = (one for one in read_samples_file(finished.samples) if len(one.sample.episode.steps) > 40)
+    playing = list(islice(long_ones, LANES + WATCHED_S // 10))
+    problems = [Problem(f"live-{number}", "", Language.PYTHON) for number in range(len(playing))]
+    facts = [*(ProblemFacts(name, "") for name in run["problems"]), *map(ProblemFacts.of, problems)]
+    with tempfile.TemporaryDirectory(dir=result.parent) as directory:
+        files = RunFiles.of(Path(directory, "live.json"))
+        shutil.copy(finished.samples, files.samples)
+        shutil.copy(finished.problems, files.problems)
+        files.run.write_text("{}")
+        files.pending.write_bytes(PendingResult(run["run"], tuple(facts), len(facts)).encode())
+        held, log, steps = lock(files.run), StepLog(files.steps, lambda key: False), Counter[int]()
+        with viewing(files.result) as (server, address), files.samples.open("ab", buffering=0) as samples:
+            tab.goto(address)
+            tab.locator("table.episodes tbody tr").first.wait_for()
+            browser = [one for one in psutil.Process().children(recursive=True) if "chrom" in one.name()]
+            started, before = time.monotonic(), (cpu_s(server), cpu_s(*browser))
+            for second in range(1, WATCHED_S + 1):
+                lane = second // 10 + second % LANES
+                log.add(problems[lane], 0, steps[lane], playing[lane].sample.episode.steps[steps[lane]])
+                steps[lane] += 1
+                if second % 10 == 0:
+                    ended, name = playing[second // 10 - 1], problems[second // 10 - 1].id
+                    sample, verdict = replace(ended.sample, problem_id=name), replace(ended.verdict, problem_id=name)
+                    samples.write(encode_judged(JudgedSample(sample, verdict, Times())))
+                time.sleep(1)
+            used = (cpu_s(server) - before[0], cpu_s(*filter(psutil.Process.is_running, browser)) - before[1])
+            shares = [seconds / (time.monotonic() - started) for seconds in used]
+            print(f"  watching: server {shares[0]:.2%} of a CPU, {peak_mb(server):.0f} MB; browser {shares[1]:.2%}")
+            print(f"    {tab.locator('.tiles div', has_text='judged').inner_text()!r}")
+        unlock(held)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("results", type=Path)
     parser.add_argument("--keep", type=Path, help="write the results here, and use those that are there")
-    parser.add_argument("--only", choices=["facts", "server"])
+    parser.add_argument("--only", choices=["facts", "server", "reading"])
     given = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:
         folder = given.keep or Path(directory)
         outputs = {copies: folder / f"times-{copies}" / "published.json" for copies in (1, 10)}
-        if given.only != "server" or not all(output.exists() for output in outputs.values()):
+        if given.only in (None, "facts") or not all(output.exists() for output in outputs.values()):
             problems = load_problems("swe-bench-verified", None)
             judged = [judged_of(given.results, problem.id) for problem in problems.problems]
             print_facts(problems, judged)
             for copies, output in outputs.items():
                 if not output.exists():
                     write_result(output, problems, judged, copies)
+        if given.only == "facts":
+            return
+        print(measured_on(os.getloadavg()[0]))
+        with sync_playwright() as running:
+            browser = running.chromium.launch(executable_path=shutil.which("chromium"), args=["--no-sandbox"])
+            tab = browser.new_page()
+            tab.set_default_timeout(120_000)
+            for copies, output in outputs.items():
+                print(f"{500 * copies:,} episodes, {RunFiles.of(output).samples.stat().st_size / 1e6:.0f} MB")
+                measure_reading(tab, output)
+                if given.only != "reading":
+                    measure_watching(tab, output)
 
 
 if __name__ == "__main__":

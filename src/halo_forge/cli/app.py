@@ -17,7 +17,7 @@ from halo_forge import __version__
 from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USERS_MISTAKE
 from halo_forge.cli.commands import Options, add_command
 from halo_forge.cli.terminal import err
-from halo_forge.cli.verbs import benchmark, decide, export, from_repo, serve, tools, training
+from halo_forge.cli.verbs import benchmark, decide, export, from_repo, serve, tools, training, view
 from halo_forge.errors import Cancelled, HaloForgeError, TooFewProblems, UserError
 
 _STDOUT = 1
@@ -76,6 +76,7 @@ app.add_typer(raft, name="raft")
 app.add_typer(tools.data, name="data")
 app.add_typer(tools.models, name="models")
 app.add_typer(tools.verifiers, name="verifiers")
+add_command(app, "view", view.HELP, view.ViewOptions, "viewing:run_view", needs_linux=False)
 add_command(app, "serve", serve.HELP, serve.ServeOptions, "serving:run_server")
 add_command(app, "cache", tools.CACHE_HELP, tools.CacheOptions, "cache:run_cache")
 add_command(app, "doctor", tools.DOCTOR_HELP, tools.DoctorOptions, "tools:run_doctor")

@@ -8,7 +8,8 @@ The classes are plain frozen data, as in `halo_forge.types`.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -17,7 +18,10 @@ from halo_forge._util.truncate import truncate
 from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, quote_path
 from halo_forge.problems.jsonl import StoredProblem, parse_stored
 from halo_forge.result import Result
+from halo_forge.results.failure_facts import EpisodeOutline, outline_of
 from halo_forge.results.tries import first_try
+from halo_forge.results.unfinished import RunWatch
+from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
 from halo_forge.store import RunFiles, Scope, read_samples_file
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Sample, SampleKey, Verdict
@@ -25,11 +29,12 @@ from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 
 @dataclass(frozen=True, slots=True)
 class StoredAnswer:
-    """A stored sample with its verdict, and its `later` tries in order."""
+    """A stored sample with its verdict, its `later` tries in order, and the `outline` of its episode."""
 
     sample: Sample
     verdict: Verdict
     later: tuple[StoredAnswer, ...] = ()
+    outline: EpisodeOutline | None = None
 
 
 Answer = StoredAnswer  # the released name
@@ -43,11 +48,13 @@ class ResultEvidence:
         answers: in any order. The end of long texts may be cut off, see `halo_forge.problems.jsonl.CUT`.
         tasks: the problems by id.
         gaps: a sentence for each thing that is missing, with the reason.
+        unjudged: the episodes of an unfinished run that have no verdict yet.
     """
 
     answers: tuple[StoredAnswer, ...] = ()
     tasks: Mapping[str, StoredProblem] = field(default_factory=dict)
     gaps: tuple[str, ...] = ()
+    unjudged: tuple[UnjudgedEpisode, ...] = ()
 
 
 Evidence = ResultEvidence  # the released name
@@ -66,15 +73,43 @@ def evidence_of(result: Result) -> ResultEvidence:
         return ResultEvidence(gaps=(f"{quote_path(result.path)} is not the result of a run, so it has no samples.",))
     gaps: list[str] = []
     missing: list[str] = []
-    tasks = {task.id: task for task in _tasks(files.problems, missing)}
+    tasks = {task.id: task for task in _tasks(files, missing)}
+    answers = tuple(_answers(files, result, tasks, gaps))
+    if answers and not gaps and result.unfinished is None:
+        gaps += mismatch(result, answers)
+    unjudged = tuple(_unjudged(files, result, tasks))
+    if not answers and not unjudged:
+        return ResultEvidence(gaps=tuple(gaps))
+    return ResultEvidence(answers, tasks, (*gaps, *missing), unjudged)
+
+
+def scope_of(result: Result, stored_problems: Iterable[str]) -> Scope | None:
+    """The samples that belong to a result. Its run may have more, if an earlier command asked for more."""
     samples = result.run.get("samples")
-    problems = {*tasks, *({} if result.problems is None else result.problems)}
-    # The run may have more samples than the result counts, if an earlier command asked for more.
-    scope = Scope(problems, samples if type(samples) is int else None) if problems else None
-    answers = tuple(_answers(files, result, scope, gaps))
-    if answers and not gaps:
-        gaps += _mismatch(result, answers)
-    return ResultEvidence(answers, tasks, (*gaps, *missing)) if answers else ResultEvidence(gaps=tuple(gaps))
+    problems = {*stored_problems, *(result.problems or {})}
+    return Scope(problems, samples if type(samples) is int else None) if problems else None
+
+
+def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
+    """The outline and the verdict of each episode that is stored beside `result`. No transcript is kept in memory."""
+    with suppress(HaloForgeError):  # often only the result was copied
+        files = RunFiles.of(Path(result.path.removesuffix(_SAMPLES)))
+        tasks = {task.id: replace(task, prompt="", tests=None, reference=None) for task in _tasks(files, [])}
+        scope = scope_of(result, ())
+        for judged in () if scope is None else scope.of(read_samples_file(files.samples)):
+            outline = outline_of(judged.sample, judged.verdict, tasks.get(judged.sample.problem_id))
+            if outline is not None:
+                yield outline, judged.verdict
+
+
+def no_samples(files: RunFiles) -> str:
+    """The gap of a result without its file of samples."""
+    return f"No samples: there is no {quote_path(files.samples.name)} beside the result."
+
+
+def no_prompts(files: RunFiles) -> str:
+    """The gap of a result without its file of problems."""
+    return f"No prompts and no expected output: there is no {quote_path(files.problems.name)} beside the result."
 
 
 def joined_id(benchmark: str, problem: str) -> str:
@@ -82,21 +117,24 @@ def joined_id(benchmark: str, problem: str) -> str:
     return f"{benchmark}: {problem}"
 
 
-def joined_evidence(results: Mapping[str, Result]) -> ResultEvidence:
+def joined_evidence(
+    results: Mapping[str, Result], read: Callable[[Result], ResultEvidence] = evidence_of
+) -> ResultEvidence:
     """The combined samples and problems of one model's results. `results` maps each benchmark to its result."""
-    parts = {benchmark: evidence_of(result) for benchmark, result in results.items()}
+    parts = {benchmark: read(result) for benchmark, result in results.items()}
+
+    def joined(name: str, sample: Sample) -> Sample:
+        return replace(sample, problem_id=joined_id(name, sample.problem_id))
+
     return ResultEvidence(
-        tuple(
-            replace(one, sample=replace(one.sample, problem_id=joined_id(name, one.sample.problem_id)))
-            for name, part in parts.items()
-            for one in part.answers
-        ),
+        tuple(replace(one, sample=joined(name, one.sample)) for name, part in parts.items() for one in part.answers),
         {joined_id(name, problem): task for name, part in parts.items() for problem, task in part.tasks.items()},
         tuple(f"{name}: {gap}" for name, part in parts.items() for gap in part.gaps),
+        tuple(replace(one, sample=joined(name, one.sample)) for name, part in parts.items() for one in part.unjudged),
     )
 
 
-def _mismatch(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str]:
+def mismatch(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str]:
     """Yield a message if the samples do not match the result's counts, for example if only one file was copied."""
     judged = Counter(a.sample.problem_id for a in answers if a.verdict.outcome is not Outcome.JUDGE_ERROR)
     passed = Counter(a.sample.problem_id for a in answers if a.verdict.passed)
@@ -106,10 +144,14 @@ def _mismatch(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str
         yield f"The samples do not belong to this result: the counts of {other} of {len(counts)} problems differ."
 
 
-def _answers(files: RunFiles, result: Result, scope: Scope | None, gaps: list[str]) -> Iterable[StoredAnswer]:
+def _answers(
+    files: RunFiles, result: Result, tasks: Mapping[str, StoredProblem], gaps: list[str]
+) -> Iterable[StoredAnswer]:
     if not files.samples.exists():
-        gaps.append(f"No samples: there is no {quote_path(files.samples.name)} beside the result.")
+        if result.unfinished is None:
+            gaps.append(no_samples(files))
         return ()
+    scope = scope_of(result, tasks)
     answers: dict[SampleKey, StoredAnswer] = {}
     try:
         first = read_samples_file(files.samples)
@@ -117,7 +159,9 @@ def _answers(files: RunFiles, result: Result, scope: Scope | None, gaps: list[st
             files, result.feedback, result.most_tries, first if scope is None else scope.of(first)
         ):
             sample = judged.sample
-            answer = StoredAnswer(replace(sample, text=truncate(sample.text, _LONGEST_TEXT)), judged.verdict)
+            outline = outline_of(sample, judged.verdict, tasks.get(sample.problem_id))
+            shortened = replace(sample, text=truncate(sample.text, _LONGEST_TEXT))
+            answer = StoredAnswer(shortened, judged.verdict, outline=outline)
             if number > 1:
                 answer = replace(answers[sample.key], later=(*answers[sample.key].later, answer))
             answers[sample.key] = answer
@@ -128,9 +172,21 @@ def _answers(files: RunFiles, result: Result, scope: Scope | None, gaps: list[st
     return answers.values()
 
 
-def _tasks(path: Path, gaps: list[str]) -> Iterator[StoredProblem]:
+def _unjudged(files: RunFiles, result: Result, tasks: Mapping[str, StoredProblem]) -> Iterator[UnjudgedEpisode]:
+    progress = result.unfinished
+    if progress is None or not (progress.playing or progress.waiting) or not files.steps.exists():
+        return
+    watch = RunWatch(files)
+    watch.update()
+    for key in (*watch.store.playing, *watch.store.waiting):
+        if (episode := read_unjudged(watch.store, key, progress.state, tasks.get(key[0]))) is not None:
+            yield episode
+
+
+def _tasks(files: RunFiles, gaps: list[str]) -> Iterator[StoredProblem]:
+    path = files.problems
     if not path.exists():
-        gaps.append(f"No prompts and no expected output: there is no {quote_path(path.name)} beside the result.")
+        gaps.append(no_prompts(files))
         return
     source = Source(str(path), ResultFileError)
     try:

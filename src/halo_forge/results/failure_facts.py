@@ -86,10 +86,10 @@ def outline_of(sample: Sample, verdict: Verdict | None, problem: StoredProblem |
     if ending is not None:  # otherwise no answer was collected
         files = changed_files(sample.text) if sample.form is SampleForm.PATCH else None
         facts[Fact.NO_CHANGE] = not sample.text.strip()
-        facts[Fact.OTHER_FILES] = _changes_only_other_files(sample, files, problem)
+        facts[Fact.OTHER_FILES] = _changes_only_others(sample, files, problem)
         facts[Fact.BROKE_TESTS] = _has_broken_tests(verdict, problem)
     durations = [step.duration_s for step in steps if step.duration_s is not None]
-    last_command = next((step.calls[-1].shown for step in reversed(steps) if step.calls), None)
+    last_command = next((step.last_command for step in reversed(steps) if step.calls), None)
     return EpisodeOutline(
         steps=len(steps),
         ending=ending,
@@ -157,7 +157,7 @@ def _without_here_documents(command: str) -> str:
     return "".join(kept) + command[at:]
 
 
-def _changes_only_other_files(sample: Sample, files: Sequence[str] | None, problem: StoredProblem | None) -> bool | None:
+def _changes_only_others(sample: Sample, files: Sequence[str] | None, problem: StoredProblem | None) -> bool | None:
     if problem is None or not problem.reference_files or files is None:
         return None
     if not files:

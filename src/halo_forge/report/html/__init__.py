@@ -3,6 +3,8 @@
 - `build`: the page's content, from a `Comparison` (of one or several results) and the `ResultEvidence` behind it
 - `leaderboard`: the same for models by benchmarks
 - `raft`: the same for a RAFT run; such a page has no list of samples
+- `runs`: the list of runs, for `halo-forge view`, which serves the same pages without the texts of the samples
+- `episodes`: an agent's sections, and its episodes as data
 - `charts`: the charts, as SVG within the page
 - `packing`: the samples as data within the page, cut if necessary
 - `parts`: sections, SVG elements and texts that are safe to insert
@@ -17,8 +19,9 @@ Limits: browsers older than Chrome 80, Firefox 113 and Safari 16.4 show everythi
 from __future__ import annotations
 
 import base64
+import functools
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from importlib import resources
 
 import jinja2
@@ -32,45 +35,97 @@ from halo_forge.report.escaping import printable
 from halo_forge.report.html.build import Content, build
 from halo_forge.report.html.charts import colour
 from halo_forge.report.html.leaderboard import leaderboard_content
-from halo_forge.report.html.packing import pack
+from halo_forge.report.html.packing import pack, page_index
 from halo_forge.report.html.raft import raft_content
-from halo_forge.report.terminal import OUTCOME_MEANINGS
+from halo_forge.report.html.runs import ListedRun, runs_content
+from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence, evidence_of, joined_evidence
 from halo_forge.results.raft_run import RaftRun
 from halo_forge.types import JSONObject
 
-_SCRIPTS = ("theme", "text", "highlight", "diff", "data", "filters", "episode", "detail", "list")
+_SCRIPTS = (
+    *("theme", "text", "highlight", "diff", "data", "filters", "links"),
+    *("episode", "detail", "table", "list", "follow", "start"),
+)
 
 
-def evidences_of(comparison: Comparison | Leaderboard) -> list[ResultEvidence]:
-    """The stored samples and problems for each row of a report."""
+def evidences_of(
+    comparison: Comparison | Leaderboard, read: Callable[[Result], ResultEvidence] = evidence_of
+) -> list[ResultEvidence]:
+    """The stored samples and problems for each row of a report. `read` returns those of one result."""
     if isinstance(comparison, Leaderboard):
-        return [joined_evidence(comparison.results(model)) for model in comparison.models]
-    return [evidence_of(row.result) for row in comparison.rows]
+        return [joined_evidence(comparison.results(model), read) for model in comparison.models]
+    return [read(row.result) for row in comparison.rows]
 
 
 def to_html(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence]) -> bytes:
     """The HTML report of one result, or of several side by side. `evidences` has one entry per row."""
     packed = pack(comparison, evidences)
-    index = {**packed.index, "words": {o.value: meaning for o, meaning in OUTCOME_MEANINGS.items()}}
-    if isinstance(comparison, Leaderboard):
-        content = leaderboard_content(comparison, evidences, packed.cuts)
-    else:
-        content = build(comparison, evidences, packed.cuts)
-    return _page(content, _SCRIPTS, index, packed.blocks)
+    return _page(_content(comparison, evidences, packed.cuts), packed.index, packed.blocks)
+
+
+def to_served_html(
+    comparison: Comparison | Leaderboard,
+    evidences: Sequence[ResultEvidence],
+    server: Callable[[], JSONObject],
+    *,
+    has_list: bool,
+) -> bytes:
+    """The same page without the texts of the samples, for which it asks its server. `evidences` need have none.
+
+    Args:
+        server: returns what ``app/follow.js`` needs to know. It is called when most of the work is done.
+        has_list: whether the page links to the list of runs.
+    """
+    content = _content(comparison, evidences, ())
+    index = page_index(comparison, evidences)
+    return _page(content, {**index, "server": server()}, is_served=True, has_list=has_list)
+
+
+def runs_to_html(folder: str, runs: Sequence[ListedRun]) -> bytes:
+    """The page that lists the runs of a folder."""
+    return _page(runs_content(folder, runs), is_served=True)
 
 
 def raft_to_html(run: RaftRun) -> bytes:
     """The report of a run of RAFT."""
-    return _page(raft_content(run), ["theme"])
+    return _page(raft_content(run))
+
+
+def _content(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence], cuts: Sequence[str]) -> Content:
+    if isinstance(comparison, Leaderboard):
+        return leaderboard_content(comparison, evidences, cuts)
+    return build(comparison, evidences, cuts)
 
 
 def _page(
-    content: Content, scripts: Sequence[str], index: JSONObject | None = None, blocks: Sequence[str] = ()
+    content: Content,
+    index: JSONObject | None = None,
+    blocks: Sequence[str] = (),
+    *,
+    is_served: bool = False,
+    has_list: bool = False,
 ) -> bytes:
     """The complete HTML file. Without an `index`, the page has no list of samples."""
-    style, parts = _read("style.css"), "\n".join(_read("app", f"{name}.js") for name in scripts)
+    style = _read("style.css")
+    parts = "\n".join(_read("app", f"{name}.js") for name in (["theme"] if index is None else _SCRIPTS))
     script = f'"use strict";\n(() => {{\n{parts}\ndocument.documentElement.dataset.ready = "";\n}})();\n'
+    text = _template().render(
+        colour=colour,
+        content=content,
+        index=index,
+        has_list=has_list,
+        blocks=_Verbatim("\n".join(blocks)),  # base64 only, so it needs no escaping
+        style=_Verbatim(style),
+        script=_Verbatim(script),
+        policy=_policy(style, script, is_served=is_served),
+        version=__version__,
+    )
+    return text.encode("utf-8", "replace")
+
+
+@functools.cache
+def _template() -> jinja2.Template:
     environment = jinja2.Environment(
         autoescape=True,
         undefined=jinja2.StrictUndefined,
@@ -80,17 +135,7 @@ def _page(
     )
     environment.policies["json.dumps_kwargs"] = {"separators": (",", ":")}
     environment.tests["cell"] = lambda value: isinstance(value, Cell)
-    text = environment.from_string(_read("page.html.j2")).render(
-        colour=colour,
-        content=content,
-        index=index,
-        blocks=_Verbatim("\n".join(blocks)),  # base64 only, so it needs no escaping
-        style=_Verbatim(style),
-        script=_Verbatim(script),
-        policy=_policy(style, script),
-        version=__version__,
-    )
-    return text.encode("utf-8", "replace")
+    return environment.from_string(_read("page.html.j2"))
 
 
 class _Verbatim(Markup):
@@ -105,11 +150,15 @@ def _shown(value: object) -> object:
     return Markup(public) if isinstance(value, Markup) else printable(public)
 
 
-def _policy(style: str, script: str) -> str:
-    """A Content Security Policy (CSP) that blocks all requests, `eval`, and every script and style but these."""
+def _policy(style: str, script: str, *, is_served: bool) -> str:
+    """A Content Security Policy (CSP) that blocks `eval`, every script and style but these, and requests.
+
+    A served page may ask its own server.
+    """
+    requests = "connect-src 'self'; form-action 'self'" if is_served else "form-action 'none'"
     return (
         f"default-src 'none'; script-src '{_hash(script)}'; style-src '{_hash(style)}'; img-src data:; "
-        "base-uri 'none'; form-action 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+        f"base-uri 'none'; {requests}; require-trusted-types-for 'script'; trusted-types 'none'"
     )
 
 
@@ -117,5 +166,6 @@ def _hash(text: str) -> str:
     return f"sha256-{base64.b64encode(hashlib.sha256(text.encode()).digest()).decode()}"
 
 
+@functools.cache
 def _read(*path: str) -> str:
     return resources.files("halo_forge.report.html").joinpath(*path).read_text("utf-8")

@@ -20,12 +20,14 @@ from halo_forge.report.comparison_text import (
     rate_cell,
     rerun_sentence,
     sides,
+    tone_of,
+    verdict,
 )
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.html import charts
 from halo_forge.report.html.effort import effort_section, hardware_section, resource_section
-from halo_forge.report.html.episodes import episode_section
-from halo_forge.report.html.parts import Section, Table
+from halo_forge.report.html.episodes import endings_section, failure_section
+from halo_forge.report.html.parts import MOST_COLUMNS, Section, Table, filter_link, in_columns
 from halo_forge.report.terminal import format_interval, format_percent
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.result import Result
@@ -42,7 +44,10 @@ class Content:
     """Everything that the HTML report shows, except the samples.
 
     Attributes:
-        verdicts: for several results, a (direction, sentence) pair for each comparison with the baseline.
+        tone: ``better`` or ``worse`` if the headline states such a finding.
+        evidence: the interval and the test behind the headline.
+        verdicts: (direction, sentence) pairs for the findings that neither the headline nor the summary states.
+        runs: the table of a page that lists runs.
         gate: the outcome of ``--require`` for each model, with its sentence.
         warnings: reasons to doubt the numbers; shown in red.
         remarks: notes for readers of the numbers.
@@ -57,6 +62,9 @@ class Content:
     models: Sequence[str]
     sections: Sequence[Section]
     settings: Sequence[tuple[str, Sequence[str], bool]]
+    tone: str = ""
+    evidence: str = ""
+    runs: Table = ()
     tiles: Sequence[tuple[str, Cell]] = ()
     summary: Table = ()
     summary_legend: Sequence[str] = ()
@@ -83,7 +91,8 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     sections = (
         outcome_section(results_by_model(comparison), evidences),
         _tries(rows),
-        episode_section([row.result for row in rows]),
+        endings_section([row.result for row in rows]),
+        failure_section([row.result for row in rows], evidences),
     )
     after_samples = (
         _categories(comparison),
@@ -98,7 +107,8 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         subline=" · ".join(_subline(rows)),
         tiles=() if several else list(_tiles(rows[0])),
         summary=_summary(comparison) if several else (),
-        verdicts=[verdict_on(pair, line) for pair, line in against_baseline(comparison)],
+        tone=tone_of(comparison.pairs[0]) if len(rows) == 2 else "",
+        evidence=_evidence(*against_baseline(comparison)[0]) if len(rows) == 2 and not comparison.unfinished else "",
         gate=gate_lines(comparison),
         details=list(_details(comparison)),
         warnings=list(_warnings(comparison)),
@@ -125,6 +135,14 @@ def _headline(comparison: Comparison) -> str:
     return f"{pair.a} is worse than {pair.b}: {format_points(pair.difference)} pts at {comparison.measure()}."
 
 
+def _evidence(pair: Pair, sentence: str) -> str:
+    """The sentence on the only pair, without the difference and the verdict, which the headline has."""
+    if pair.difference is None:
+        return sentence
+    _, shorter = verdict_on(pair, sentence)
+    return shorter.replace(f"{format_points(pair.difference)} pts, ", "", 1).replace(f" {verdict(pair)}", "", 1)
+
+
 def _subline(rows: Sequence[Row]) -> Iterator[str]:
     if len({row.total for row in rows}) == 1 and rows[0].total is not None:
         yield pluralise(rows[0].total, "problem")
@@ -141,13 +159,19 @@ def _subline(rows: Sequence[Row]) -> Iterator[str]:
 def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
     for k, estimate in row.pass_at_k.items():
         unknown = Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem")
-        yield f"pass@{k}", unknown if estimate.value is None else rate_cell(estimate)
+        title = f"pass@{k}" if row.result.unfinished is None else f"pass@{k} so far"
+        yield title, unknown if estimate.value is None else rate_cell(estimate)
     yield from ((name, rate_cell(estimate)) for name, estimate in row.metrics.items())
     result = first_try(row.result)
     if (official := result.swe_bench) is not None and official.official_rate is not None:
         of_all = f"{official.resolved} resolved of {official.asked}, judged or not"
         yield "official rate", Cell(f"{official.official_rate:.1%}", of_all)
-    if result.agent is None:  # an agent's compile rate mostly counts empty patches
+    if (progress := result.unfinished) is not None:
+        of_all = "" if progress.wanted is None else f" of {progress.wanted:,}"
+        yield "judged", Cell(f"{progress.judged:,}{of_all}", f"the run is {progress.state}")
+    if result.agent is not None:
+        yield "steps", Cell(f"{result.agent.median_steps or 0:g}", f"median; at most {result.agent.max_steps}")
+    elif result.setting("sampling", "agent") is None:  # an agent's compile rate mostly counts empty patches
         yield "compile rate", rate_cell(row.compile_rate)
     if (solved_later := solved_in_any_try(result)) is not None:
         yield "solved", Cell(f"{solved_later} of {row.total}", f"problems; {result.solved} at the first try")
@@ -158,12 +182,16 @@ def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
 def _summary(comparison: Comparison) -> Table:
     rows = comparison_table(comparison)
     known = [title for title in rows[0] if any(row[title] != Cell(UNKNOWN) for row in rows)]
-    return [{title: row[title] for title in known} for row in rows]
+    if len(rows) == 2:  # the headline has the difference
+        known = [title for title in known if title not in ("difference", "p")]
+    return in_columns([{title: row[title] for title in known} for row in rows])
 
 
 def _details(comparison: Comparison) -> Iterator[str]:
     pairs = [pair for pair, _ in against_baseline(comparison)]
-    for pair in pairs:
+    for pair, line in against_baseline(comparison):
+        if len(pairs) > 1:
+            yield line
         yield from sides(pair)
     if len(pairs) == 1 and pairs[0].difference is not None:
         yield rerun_sentence(pairs[0])
@@ -237,8 +265,8 @@ def outcome_section(results: Sequence[Result], evidences: Sequence[ResultEvidenc
         "Outcomes",
         [charts.outcome_chart(bars)],
         "How the first tries were judged." if has_tries else "How the samples were judged.",
-        table,
-        legend=[(f"o-{outcome.value}", name) for outcome, name in present.items()],
+        in_columns(table),
+        legend=[(f"o-{outcome.value}", filter_link(name, outcome=outcome)) for outcome, name in present.items()],
     )
 
 
@@ -247,20 +275,26 @@ def _categories(comparison: Comparison) -> Section | None:
         return None
     table: list[dict[str, str | Cell]] = []
     for category in comparison.categories:
+        title = Cell(filter_link(category.name, category=category.name), pluralise(category.problems, "problem"))
+        if 1 < len(comparison.rows) <= MOST_COLUMNS:
+            rates = {row.result.name: category.pass_at_k.get(row.result.name) for row in comparison.rows}
+            cells = {name: Cell(UNKNOWN) if rate is None else rate_cell(rate) for name, rate in rates.items()}
+            table.append({"": title, **cells})
+            continue
         for number, row in enumerate(comparison.rows):
             estimate = category.pass_at_k.get(row.result.name)
             if estimate is None:
                 continue
             table.append(
                 {
-                    "category": Cell(category.name, pluralise(category.problems, "problem")) if number == 0 else "",
+                    "category": title if number == 0 else "",
                     **({"result": row.result.name} if len(comparison.rows) > 1 else {}),
                     comparison.measure(): format_percent(estimate),
                     "95% interval": format_interval(estimate),
                     "": charts.interval_bar(estimate, number),
                 }
             )
-    note = "Differences between categories are shown, not tested."
+    note = f"{comparison.measure()} by category. Differences between categories are shown, not tested."
     return Section("categories", "Categories", note=note, table=table, open_table=True)
 
 

@@ -12,10 +12,10 @@ from markupsafe import Markup
 
 from halo_forge.comparison import Comparison, Leaderboard, Row
 from halo_forge.report.html import charts
-from halo_forge.report.html.parts import Section
+from halo_forge.report.html.parts import Section, in_columns
 from halo_forge.report.resource_text import model_names, resource_table, score_title
 from halo_forge.report.terminal import format_seconds
-from halo_forge.result import Hardware
+from halo_forge.result import Hardware, Result
 from halo_forge.results.beside import ResultEvidence
 from halo_forge.results.tries import AfterTries
 
@@ -57,7 +57,8 @@ def effort_section(rows: Sequence[Row], evidences: Sequence[ResultEvidence]) -> 
         charts.line_chart("Samples (%) by generated tokens", _histogram(rows, tokens), "tokens of a sample"),
         charts.line_chart("Samples (%) by CPU time", _histogram(rows, cpu), "CPU seconds of a program"),
     ]
-    return _section("effort", "Tokens and time", histograms, table if names else [], open_table=True)
+    shown = in_columns(table, even_one=rows[0].result.agent is not None) if names else []
+    return _section("effort", "Tokens and time", histograms, shown, open_table=True)
 
 
 def _section(id_: str, title: str, drawn: Sequence[Markup], table: Any, **more: Any) -> Section | None:
@@ -71,6 +72,7 @@ def _section(id_: str, title: str, drawn: Sequence[Markup], table: Any, **more: 
 def _effort(row: Row) -> Iterator[tuple[str, str]]:
     result = row.result
     tokens, timing = result.tokens, result.timing
+    yield from _effort_of_agent(result)
     if tokens.completion is not None:
         yield "tokens generated", f"{tokens.completion:,}"
         if row.samples:
@@ -89,6 +91,28 @@ def _effort(row: Row) -> Iterator[tuple[str, str]]:
         yield "cost", f"${dollars:,.2f}" if dollars >= 1 else f"${dollars:.4g}"
     if result.energy_wh is not None:
         yield "energy", f"{result.energy_wh:.3g} Wh"
+
+
+def _effort_of_agent(result: Result) -> Iterator[tuple[str, str]]:
+    if (agent := result.agent) is None:
+        return
+    tokens = result.tokens
+    if agent.median_steps is not None:
+        yield "steps, median", f"{agent.median_steps:g}"
+    for name, number in (
+        ("steps, at most", agent.max_steps),
+        ("commands", agent.commands),
+        ("format errors", agent.format_errors),
+        ("broken tool calls, not in tokens and cost", agent.withheld_replies or None),
+        ("longest conversation", agent.max_context),
+    ):
+        if number is not None:
+            yield name, f"{number:,}"
+    if tokens.prompt:
+        episodes = agent.episodes + result.unscored  # the token counts include those without a verdict
+        yield "tokens in, a sample", f"{tokens.prompt / max(1, episodes):,.0f}"
+        if tokens.cached is not None:
+            yield "of them from the cache", f"{tokens.cached / tokens.prompt:.0%}"
 
 
 def _histogram(rows: Sequence[Row], found: Sequence[Sequence[float]]) -> list[charts.Line]:

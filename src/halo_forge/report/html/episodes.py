@@ -1,47 +1,129 @@
-"""An agent's parts of the HTML report: the section on endings, and an episode's fields for ``app/episode.js``."""
+"""An agent's parts of the HTML report: the sections on endings and on failures, and an episode's data for ``app/``."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from halo_forge.episode import AgentFormat, Episode, Step
-from halo_forge.report.agent_text import ENDING_MEANINGS, effort_lines
-from halo_forge.report.comparison_text import Cell
-from halo_forge.report.html.parts import Section
+from halo_forge.episode import AgentFormat, Ending, Step
+from halo_forge.report.agent_text import ENDING_MEANINGS
+from halo_forge.report.comparison_text import UNKNOWN, Cell
+from halo_forge.report.fact_text import FACT_WORDS
+from halo_forge.report.html.parts import Section, filter_link
 from halo_forge.result import Result
-from halo_forge.types import JSONObject
+from halo_forge.results.beside import ResultEvidence
+from halo_forge.results.failure_facts import EpisodeOutline, Fact, FactCount, count_facts
+from halo_forge.types import JSONObject, Outcome, Sample
 
 
-def episode_section(results: Sequence[Result]) -> Section | None:
-    """The section with each result's endings, steps and tokens; ``None`` if no result is an agent's."""
-    table: list[dict[str, str | Cell]] = []
-    notes = []
-    for result in results:
-        if result.agent is None:
+def endings_section(results: Sequence[Result]) -> Section | None:
+    """The section with a row for each ending, and a column for each result; ``None`` if no result is an agent's."""
+    agents = {result.name: result.agent for result in results if result.agent is not None}
+    names = dict.fromkeys([*Ending, *(name for agent in agents.values() for name in agent.endings)])
+    table = []
+    for name in map(str, names):
+        counts = {model: agent.endings.get(name) for model, agent in agents.items()}
+        if not any(counts.values()):
             continue
-        named = {"result": result.name} if len(results) > 1 else {}
-        for name, count in result.agent.endings.items():
-            ending = Cell(name.replace("_", " "), ENDING_MEANINGS.get(name, ""))
-            table.append({**named, "ending": ending, "episodes": f"{count.episodes:,}", "passed": f"{count.passed:,}"})
-        sentences = " ".join(f"{line[0].upper()}{line[1:]}." for line in effort_lines(result))
-        notes.append(f"{result.name}. {sentences}" if named else sentences)
-    return Section("episodes", "Episodes", note=" ".join(notes), table=table, open_table=True) if table else None
+        title = filter_link(name.replace("_", " "), ending=name)
+        row: dict[str, str | Cell] = {"": Cell(title, ENDING_MEANINGS.get(name, ""))}
+        for model, count in counts.items():
+            episodes = "0" if count is None else f"{count.episodes:,}"
+            passed = "0" if count is None else f"{count.passed:,}"
+            if len(results) == 1:
+                row |= {"episodes": episodes, "passed": passed}
+            else:
+                row[model] = Cell(filter_link(episodes, ending=name, model=model), f"{passed} passed")
+        table.append(row)
+    return Section("episodes", "Endings", table=table, open_table=True, is_narrow=len(results) < 3) if table else None
 
 
-def episode_fields(episode: Episode, refusal: str | None) -> JSONObject:
-    """An episode as the page's script reads it. `refusal` is that of its sample."""
-    steps = [_step_fields(step, episode.format) for step in episode.steps]
-    ending = None if episode.ending is None else ENDING_MEANINGS[episode.ending]
-    if refusal is not None:
-        ending = f"{ending} ({refusal})"
-    return {"system": episode.system, "task": episode.task, "steps": steps, "ending": ending}
+def failure_section(results: Sequence[Result], evidences: Sequence[ResultEvidence]) -> Section | None:
+    """The section that counts each fact among failed and passed episodes; ``None`` if no episode has failed."""
+    counts = {}
+    outcomes = set()
+    for result, evidence in zip(results, evidences, strict=True):
+        episodes = [(one.outline, one.verdict) for one in evidence.answers if one.outline is not None]
+        outcomes |= {verdict.outcome for _, verdict in episodes if verdict.score == 0}
+        if episodes:
+            counts[result.name] = count_facts(episodes)
+    if not outcomes:
+        return None
+    failures = [outcome.value for outcome in Outcome if outcome in outcomes]
+    table = []
+    for fact in Fact:
+        if not any(fact in found and found[fact].failed for found in counts.values()):
+            continue
+        title, meaning = FACT_WORDS[fact]
+        row: dict[str, str | Cell] = {"": Cell(filter_link(title, fact=fact), meaning)}
+        for model, found in counts.items():
+            row |= _fact_cells(fact, found.get(fact), failures, model if len(results) > 1 else None)
+        table.append(row)
+    note = "" if table else "No failed episode has any of the facts that halo-forge looks for."
+    return Section("facts", "Why it failed", note=note, table=table, open_table=True, is_narrow=len(results) < 3)
+
+
+def _fact_cells(fact: Fact, count: FactCount | None, failures: Sequence[str], model: str | None) -> dict[str, Cell]:
+    """One result's cells: two for a single result, and one under the name of `model` in a comparison."""
+    if count is None:
+        return {str(model): Cell(UNKNOWN)}
+    failed = f"{count.failed:,} of {count.of_failed:,}"
+    passed = f"{count.passed:,} of {count.of_passed:,}"
+    if model is not None:
+        return {
+            model: Cell(filter_link(f"{failed} failed", fact=fact, outcome=failures, model=model), f"{passed} passed")
+        }
+    return {
+        "failed": Cell(filter_link(failed, fact=fact, outcome=failures), _share(count.failed, count.of_failed)),
+        "passed": Cell(filter_link(passed, fact=fact, outcome=Outcome.ACCEPTED), _share(count.passed, count.of_passed)),
+    }
+
+
+def _share(part: int, whole: int) -> str:
+    return f"{part / whole:.1%}" if whole else ""
+
+
+def outline_fields(outline: EpisodeOutline) -> JSONObject:
+    """An episode's row in the page's table. Unknown values are left out."""
+    fields = {
+        "ending": outline.ending,
+        "steps": outline.steps,
+        "tokensIn": outline.prompt_tokens,
+        "tokensOut": outline.n_tokens,
+        "seconds": None if outline.seconds is None else round(outline.seconds, 1),
+        "files": outline.files,
+        "facts": [fact for fact, is_true in outline.facts.items() if is_true] or None,
+        "lastCommand": outline.last_command if outline.ending is None else None,
+    }
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def episode_fields(sample: Sample, outline: EpisodeOutline | None) -> JSONObject | None:
+    """A sample's whole episode as the page's script reads it."""
+    if (episode := sample.episode) is None or outline is None:
+        return None
+    return {
+        **outline_fields(outline),
+        "system": episode.system,
+        "task": episode.task,
+        "steps": [_step_fields(step, episode.format) for step in episode.steps],
+        "firstSteps": dict(outline.first_steps),
+        "refusal": sample.refusal,
+    }
 
 
 def _step_fields(step: Step, form: AgentFormat) -> JSONObject:
     text = step.text
-    if form is AgentFormat.TEXT and step.calls:  # the command is shown once, in a box of its own
+    if form is AgentFormat.TEXT and step.calls and text:  # the command is shown once, in a box of its own
         before, found, after = text.rpartition(step.calls[0].command or text)
         if found and before.rstrip().rpartition("\n")[2].lstrip().startswith("```") and not after.strip("` \r\n"):
             text = before.rstrip().rpartition("\n")[0]
-    calls = [{"command": call.shown, "output": call.output, "exitCode": call.exit_code} for call in step.calls]
-    return {"text": text, "reasoning": step.reasoning, "calls": calls, "formatError": step.format_error}
+    return {
+        "text": text,
+        "reasoning": step.reasoning,
+        "calls": [{"command": call.shown, "output": call.output, "exitCode": call.exit_code} for call in step.calls],
+        "formatError": step.format_error,
+        "seconds": step.duration_s,
+        "tokensIn": step.prompt_tokens,
+        "tokensOut": step.n_tokens,
+        "isCut": step.is_cut,
+    }

@@ -4,8 +4,9 @@ A block has the texts of a problem and of all answers to it, from all results, a
 base64. The browser unpacks it when the reader opens the problem. Base64 has no character that could end the HTML
 element.
 
-Limits: a page has at most about `LARGEST_BYTES`. To fit, long texts are cut at the end first, then the last problems
-lose their texts. `Packed.cuts` says so. Outcomes are never left out.
+Limits: a page has at most about `LARGEST_BYTES`. To fit, long texts are cut first, then the last problems
+lose their texts. An output loses its middle, because its end often has the error. `Packed.cuts` says what is missing.
+Outcomes are never left out. A served page has only the index, and asks for each `problem_content`, which is not cut.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ import base64
 import json
 import zlib
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import accumulate, chain
 from typing import Any
@@ -22,18 +23,25 @@ from typing import Any
 from halo_forge._util.privacy import without_home
 from halo_forge._util.truncate import CUT, truncate
 from halo_forge.comparison import Comparison, Leaderboard
+from halo_forge.errors import pluralise
 from halo_forge.problems.jsonl import StoredProblem
+from halo_forge.report.agent_text import ENDING_MEANINGS
 from halo_forge.report.chart_data import results_by_model
-from halo_forge.report.html.episodes import episode_fields
+from halo_forge.report.fact_text import FACT_WORDS
+from halo_forge.report.html.episodes import episode_fields, outline_fields
+from halo_forge.report.terminal import OUTCOME_MEANINGS
 from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence, StoredAnswer
 from halo_forge.results.tries import first_try
+from halo_forge.results.unjudged import Stage, UnjudgedEpisode
 from halo_forge.types import JSONObject, Outcome
 
 LARGEST_BYTES = 28_000_000  # for all blocks; the rest of the page is small
 _LENGTHS = (64_000, 32_000, 16_000, 8_000, 4_000, 2_000, 1_000)  # maximum characters of a text, tried in this order
 _TRIED = 20  # one in this many blocks is used to estimate the total size
 _LETTERS = dict(zip(Outcome, "AWRTMOCNEJ", strict=True))
+_STAGE_LETTERS = {Stage.RUNNING: "P", Stage.INTERRUPTED: "S", Stage.WAITING: "Q"}
+_KEEP_THEIR_END = ("episode", "detail", "feedback")  # the keys of an answer whose texts lose their middle
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,20 +63,57 @@ def pack(
     comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence], largest: int = LARGEST_BYTES
 ) -> Packed:
     """Pack all problems with their samples, the first result's problems first. `evidences` has one entry per row."""
+    index = page_index(comparison, evidences)
+    if not any(evidence.answers or evidence.unjudged for evidence in evidences):
+        return Packed(index, (), ())
+    answers = [_by_problem(evidence) for evidence in evidences]
+    contents = [without_home(_content(entry["id"], evidences, answers)) for entry in index["problems"]]
+    return _fitted(index, contents, largest)
+
+
+def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence]) -> JSONObject:
+    """What the page's list needs: names, outcomes and outlines of episodes, and the words for them. It has no texts."""
     answers = [_by_problem(evidence) for evidence in evidences]
     results = [first_try(result) for result in results_by_model(comparison)]
+    unjudged = unjudged_rows(evidences)
     by_result = (result.problems or {} for result in results)
-    names = list(dict.fromkeys(chain(*by_result, *answers)))
-    tasks = {name: next((e.tasks[name] for e in evidences if name in e.tasks), None) for name in names}
-    index: JSONObject = {
+    names = dict.fromkeys(chain(*by_result, *answers, (row["id"] for row in unjudged)))
+    return {
         "models": [result.name for result in results],
+        "hasBenchmarks": isinstance(comparison, Leaderboard),
         "letters": {letter: outcome.value for outcome, letter in _LETTERS.items()},
-        "problems": [_entry(name, tasks[name], results, answers) for name in names],
+        "words": OUTCOME_MEANINGS,
+        "endings": ENDING_MEANINGS,
+        "facts": FACT_WORDS,
+        "problems": [_entry(name, _task(name, evidences), results, answers) for name in names],
+        "unjudged": unjudged,
     }
-    if not any(answers):
-        return Packed(index, (), ())
-    contents = [without_home(_content(tasks[name], [found.get(name, []) for found in answers])) for name in names]
-    return _fitted(index, contents, largest)
+
+
+def unjudged_rows(evidences: Sequence[ResultEvidence]) -> list[JSONObject]:
+    """The rows of the episodes that have no verdict yet."""
+    return [
+        {
+            "id": one.sample.problem_id,
+            "model": model,
+            "index": one.sample.index,
+            "letter": _STAGE_LETTERS[one.stage],
+            "episode": outline_fields(one.outline),
+        }
+        for model, evidence in enumerate(evidences)
+        for one in evidence.unjudged
+    ]
+
+
+def problem_content(name: str, evidences: Sequence[ResultEvidence]) -> JSONObject:
+    """The whole texts of one problem, and of each result's answers to it."""
+    return _content(name, evidences, [_by_problem(evidence) for evidence in evidences])
+
+
+def _task(name: str, evidences: Sequence[ResultEvidence]) -> StoredProblem | None:
+    """A problem as one of the results has stored it. Those of earlier releases lack the reference."""
+    tasks = [evidence.tasks[name] for evidence in evidences if name in evidence.tasks]
+    return min(tasks, key=lambda task: task.reference is None, default=None)
 
 
 def _by_problem(evidence: ResultEvidence) -> dict[str, list[StoredAnswer]]:
@@ -89,18 +134,22 @@ def _entry(
     """
     counts = [(result.problems or {}).get(name) for result in results]
     category = next((count.category for count in counts if count is not None and count.category), None)
-    repaired = [
-        [position for position, one in enumerate(found.get(name, ())) if _is_repaired(one)] for found in answers
-    ]
+    stored = [found.get(name, []) for found in answers]
+    repaired = [[position for position, one in enumerate(found) if _is_repaired(one)] for found in stored]
+    indices = [[one.sample.index for one in found] for found in stored]
+    has_gaps = any(found != list(range(len(found))) for found in indices)
+    episodes = [[one.outline and outline_fields(one.outline) for one in found] for found in stored]
     later = [0 if count is None else sum(one.c for one in count.tries.values()) for count in counts]
     return {
         **({"repaired": repaired} if any(repaired) else {}),
         **({"later": later} if any(later) else {}),
+        **({"indices": indices} if has_gaps else {}),
+        **({"episodes": episodes} if any(chain(*episodes)) else {}),
         "id": name,
         "category": category,
         "language": None if task is None else task.language,
         "counts": [None if count is None else [count.c, count.n] for count in counts],
-        "outcomes": ["".join(_LETTERS[one.verdict.outcome] for one in found.get(name, ())) for found in answers],
+        "outcomes": ["".join(_LETTERS[one.verdict.outcome] for one in found) for found in stored],
     }
 
 
@@ -108,25 +157,45 @@ def _is_repaired(answer: StoredAnswer) -> bool:
     return any(later.verdict.passed for later in answer.later)
 
 
-def _content(task: StoredProblem | None, answers: Sequence[Sequence[StoredAnswer]]) -> JSONObject:
+def _content(
+    name: str, evidences: Sequence[ResultEvidence], answers: Sequence[dict[str, list[StoredAnswer]]]
+) -> JSONObject:
+    columns = []
+    for evidence, judged in zip(evidences, answers, strict=True):
+        unjudged = [one for one in evidence.unjudged if one.sample.problem_id == name]
+        columns.append([*map(_answer, judged.get(name, ())), *map(_unjudged_answer, unjudged)])
     fields = None
-    if task is not None:
+    if (task := _task(name, evidences)) is not None:
+        has_episode = any("episode" in answer for answer in chain(*columns))
         fields = {
             "prompt": task.prompt,
             "difficulty": task.difficulty,
             "tests": task.tests,
             "original": task.original,
+            "reference": task.reference if has_episode else None,
             "cases": [[case.stdin, case.expected_output] for case in task.cases],
             "casesLeftOut": task.cases_left_out,
         }
-    return {"task": fields, "answers": [[_answer(answer) for answer in found] for found in answers]}
+    return {"task": fields, "answers": columns}
+
+
+def _unjudged_answer(one: UnjudgedEpisode) -> JSONObject:
+    return {
+        "index": one.sample.index,
+        "letter": _STAGE_LETTERS[one.stage],
+        "text": one.sample.text,
+        "form": one.sample.form.value,
+        "episode": episode_fields(one.sample, one.outline),
+    }
 
 
 def _answer(answer: StoredAnswer) -> JSONObject:
     sample, verdict = answer.sample, answer.verdict
     fields: JSONObject = {
         "index": sample.index,
+        "letter": _LETTERS[verdict.outcome],
         "text": sample.text,
+        "reasoning": sample.reasoning,
         "form": sample.form.value,
         "finish": sample.finish_reason.value,
         "tokens": sample.n_tokens,
@@ -140,8 +209,8 @@ def _answer(answer: StoredAnswer) -> JSONObject:
         "case": verdict.case,
         "stdout": verdict.stdout,
         "feedback": sample.feedback,
-        "episode": sample.episode and episode_fields(sample.episode, sample.refusal),
-        "later": [{**_answer(one), "letter": _LETTERS[one.verdict.outcome]} for one in answer.later] or None,
+        "episode": episode_fields(sample, answer.outline),
+        "later": [_answer(one) for one in answer.later] or None,
     }
     return {name: value for name, value in fields.items() if value is not None}
 
@@ -156,10 +225,14 @@ def _fitted(index: JSONObject, contents: Sequence[JSONObject], largest: int) -> 
         if sum(map(len, blocks)) <= largest:
             break
     cuts = []
-    texts = [answer["text"] for content in contents for found in content["answers"] for answer in found]
-    cut = sum(len(text) > length or text.endswith(CUT) for text in texts)
+    answers = [answer for content in contents for found in content["answers"] for answer in found]
+    cut = sum(len(answer["text"]) > length or answer["text"].endswith(CUT) for answer in answers)
     if cut:
         cuts.append(f"{cut:,} {'answer is' if cut == 1 else 'answers are'} cut after {length:,} characters.")
+    outputs = (text for answer in answers for key in _KEEP_THEIR_END for text in _texts(answer.get(key)))
+    if cut := sum(len(text) > length for text in outputs):
+        what = pluralise(cut, "output or message keeps", "outputs and messages keep")
+        cuts.append(f"{what} only the first and the last {length // 2:,} characters; halo-forge view shows all.")
     fits = sum(size <= largest for size in accumulate(map(len, blocks)))
     if fits < len(blocks):
         what = "The texts of the last problems are left out so that the file stays small"
@@ -168,17 +241,37 @@ def _fitted(index: JSONObject, contents: Sequence[JSONObject], largest: int) -> 
     return Packed(index, tuple(blocks), tuple(cuts))
 
 
-def _shortened(value: Any, length: int) -> Any:
+def _shortened(value: Any, length: int, *, keeps_end: bool = False) -> Any:
     """The same value with all texts in it shortened."""
     match value:
+        case str() if keeps_end:
+            return _without_middle(value, length)
         case str():
             return value if value.endswith(CUT) and len(value) <= length + len(CUT) else truncate(value, length)
         case list():
-            return [_shortened(one, length) for one in value]
+            return [_shortened(one, length, keeps_end=keeps_end) for one in value]
         case dict():
-            return {name: _shortened(one, length) for name, one in value.items()}
+            return {
+                name: _shortened(one, length, keeps_end=keeps_end or name in _KEEP_THEIR_END)
+                for name, one in value.items()
+            }
         case _:
             return value
+
+
+def _without_middle(text: str, length: int) -> str:
+    if len(text) <= length:
+        return text
+    half = length // 2
+    return f"{text[:half]}\n[… {len(text) - length:,} characters are left out of this file …]\n{text[-half:]}"
+
+
+def _texts(value: object) -> Iterator[str]:
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, list | dict):
+        for inner in value.values() if isinstance(value, dict) else value:
+            yield from _texts(inner)
 
 
 def _block(content: JSONObject) -> str:

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from urllib.parse import urlencode
 
 from markupsafe import Markup, escape
 
 from halo_forge.report.comparison_text import Cell
 from halo_forge.report.escaping import printable
+
+MOST_COLUMNS = 6  # results that fit side by side
 
 Table = Sequence[Mapping[str, str | Cell]]
 """A list of rows, each mapping column titles to cells. A `Cell` has a second line. Markup is not escaped."""
@@ -24,6 +27,7 @@ class Section:
         legend: CSS classes of other colours, with their meaning.
         remarks: details that few readers want, such as why something was not measured.
         open_table: whether the table is shown at once, not only on request.
+        is_narrow: whether an open table leaves room for another section beside it.
         texts: a model's texts, made safe by `text_lines`, each with a heading.
     """
 
@@ -37,6 +41,7 @@ class Section:
     legend: Sequence[tuple[str, str]] = ()
     remarks: Sequence[str] = ()
     open_table: bool = False
+    is_narrow: bool = False
     texts: Sequence[tuple[str, Markup]] = ()
 
 
@@ -55,6 +60,20 @@ def element(name: str, *content: str, **attributes: str | float) -> Markup:
     )
     inner = Markup("").join(text if isinstance(text, Markup) else printable(text) for text in content)
     return Markup("<{0}{1}>{2}</{0}>").format(Markup(name), attributes_, inner)
+
+
+def filter_link(text: str, **filters: str | Sequence[str]) -> Markup:
+    """A link to the list of samples with these filters, whose names are those of ``app/filters.js``."""
+    return element("a", text, href=f"#{urlencode(filters, doseq=True, errors='replace')}")
+
+
+def in_columns(table: Table, *, even_one: bool = False) -> Table:
+    """A table that has a row for each result, turned so that it has a column for each. Too many results stay rows."""
+    if len(table) > MOST_COLUMNS or len(table) < (1 if even_one else 2):
+        return table
+    names_title, *titles = table[0]
+    names = [name.value if isinstance(name, Cell) else name for name in (row[names_title] for row in table)]
+    return [{"": title, **{name: row[title] for name, row in zip(names, table, strict=True)}} for title in titles]
 
 
 def text_lines(text: str) -> Markup:

@@ -57,7 +57,7 @@ function chosenProblems() {
   const isOfKind = (KINDS.get(wanted.show) ?? KINDS.get(""))[1];
   const needsSample = Object.keys(CHIPS).some((key) => wanted[key].length);
   const chosen = problems.filter((problem) => {
-    if (wanted.category && problem.category !== wanted.category) return false;
+    if (wanted.category && (problem.category ?? "uncategorized") !== wanted.category) return false;
     if (!isOfKind(problem)) return false;
     const matchesWhole = !needsSample && (hits === null || hits.get(problem.id) === true);
     return matchesWhole || matchesOf(problem).length > 0;
@@ -100,10 +100,10 @@ function showControls() {
   });
   const named = (names) => names.map((name) => [name, name]);
   const titles = (choices) => [...choices].map(([key, [title]]) => [key, title]);
-  const categories = [...new Set(problems.map((problem) => problem.category ?? ""))].sort();
+  const categories = [...new Set(problems.map((problem) => problem.category ?? "uncategorized"))].sort();
   const hasRepairs = problems.some((problem) => problem.repaired);
   showSelect("model", isComparison, [["", "any result"], ...named(index.models)]);
-  showSelect("category", categories.length > 1, [["", "all"], ...named(categories.filter(Boolean))]);
+  showSelect("category", categories.length > 1, [["", "all"], ...named(categories)]);
   showSelect("show", true, titles(KINDS).filter(([key]) => key !== "repaired" || hasRepairs));
   showSelect("order", !hasEpisodes || isComparison, titles(ORDERS));
   byId("filters").hidden = problems.length === 0;

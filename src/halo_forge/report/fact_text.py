@@ -1,0 +1,40 @@
+"""Words the facts about failed episodes, for the terminal and the HTML report."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from rich.console import RenderableType
+from rich.table import Table
+
+from halo_forge.result import Result
+from halo_forge.results.beside import stored_outlines
+from halo_forge.results.failure_facts import Fact, count_facts
+
+FACT_WORDS = {
+    Fact.REPEATED: ("repeated itself", "the same command got the same output three times in a row"),
+    Fact.NO_CHANGE: ("changed nothing", "it ended without a change that counts"),
+    Fact.OTHER_FILES: ("changed other files", "it changed none of the files that the reference changes"),
+    Fact.BROKE_TESTS: ("broke tests", "a test fails that passed before its change"),
+    Fact.NETWORK: ("tried the network", "a command needed the network, which a workspace does not have"),
+}
+"""The title and the meaning of each fact."""
+
+
+def fact_lines(result: Result) -> Iterator[RenderableType]:
+    """A table of the facts that a failed episode has, if there is any. It reads the samples beside the result."""
+    if result.agent is None:
+        return
+    counts = {fact: count for fact, count in count_facts(stored_outlines(result)).items() if count.failed}
+    if not counts:
+        return
+    table = Table(box=None, pad_edge=False, header_style="dim")
+    table.add_column("why it failed")
+    table.add_column("failed", justify="right", no_wrap=True)
+    table.add_column("passed", justify="right", no_wrap=True)
+    table.add_column("", style="dim")
+    for fact, count in counts.items():
+        title, meaning = FACT_WORDS[fact]
+        table.add_row(title, f"{count.failed} of {count.of_failed}", f"{count.passed} of {count.of_passed}", meaning)
+    yield ""
+    yield table

@@ -1,0 +1,91 @@
+"""Builds the page of `halo-forge view` that lists the runs of a folder."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from urllib.parse import urlencode
+
+from markupsafe import Markup
+
+from halo_forge.errors import pluralise
+from halo_forge.report.comparison_text import Cell, rate_cell
+from halo_forge.report.escaping import printable
+from halo_forge.report.html.build import Content
+from halo_forge.report.html.parts import element
+from halo_forge.result import Result, RunState
+from halo_forge.results.raft_run import RaftRun
+
+_COLUMNS = ("run", "model", "problems", "state", "pass@1", "last change")
+
+
+@dataclass(frozen=True, slots=True)
+class ListedRun:
+    """A run by its name in the folder, with the Unix time of its last change, and its result or why it has none."""
+
+    name: str
+    changed_at: float | None
+    found: Result | RaftRun | str
+
+
+def page_address(name: str) -> str:
+    """The relative address of a run's page."""
+    return f"page?{urlencode({'run': name}, errors='surrogateescape')}"
+
+
+def runs_content(folder: str, runs: Sequence[ListedRun]) -> Content:
+    """The content of the page: the running runs first, and then the newest."""
+    running = [run for run in runs if _is_running(run)]
+    ordered = sorted(runs, key=lambda run: (not _is_running(run), -(run.changed_at or 0)))
+    subline = pluralise(len(runs), "run") + (f" · {len(running)} running" if running else "")
+    return Content(
+        title=folder,
+        headline=f"Runs in {folder}",
+        subline=subline if runs else "There is no result or run here yet. Reload this page when one has started.",
+        models=(),
+        sections=(),
+        settings=(),
+        runs=[dict.fromkeys(_COLUMNS, "") | _row(run) for run in ordered],
+    )
+
+
+def _is_running(run: ListedRun) -> bool:
+    progress = run.found.unfinished if isinstance(run.found, Result) else None
+    return progress is not None and progress.state is RunState.RUNNING
+
+
+def _row(run: ListedRun) -> dict[str, str | Cell]:
+    found = run.found
+    if isinstance(found, str):
+        return {"run": run.name, "state": Cell("cannot be read", found, "worse")}
+    link = element("a", run.name, href=page_address(run.name))
+    changed = time.strftime("%Y-%m-%d %H:%M", time.localtime(run.changed_at))
+    if isinstance(found, RaftRun):
+        return {"run": link, "model": found.model, "state": "RAFT", "last change": changed}
+    shown = printable(run.name)
+    checkbox = Markup('<input type="checkbox" name="run" value="{0}" aria-label="Compare {0}">').format(shown)
+    problems = found.setting("problems", "name")
+    return {
+        "run": checkbox + link,
+        "model": Cell(found.model or "", "as an agent" if found.agent else ""),
+        "problems": Cell(problems if isinstance(problems, str) else "", pluralise(found.total or 0, "problem")),
+        "state": _state(found),
+        "pass@1": _rate(found),
+        "last change": changed,
+    }
+
+
+def _state(result: Result) -> Cell:
+    if result.unfinished is not None:
+        state, _, progress = str(result.unfinished).partition(", ")
+        return Cell(state, progress, "leading")
+    if without_verdict := result.all_missing + result.all_unscored:
+        return Cell("not complete", f"{without_verdict:,} without a verdict", "worse")
+    return Cell("finished")
+
+
+def _rate(result: Result) -> Cell:
+    if (rate := result.rates.get("pass@1")) is None:
+        return Cell("")
+    return rate_cell(rate) if result.unfinished is None else Cell(rate_cell(rate).value, "so far")

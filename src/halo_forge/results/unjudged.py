@@ -1,0 +1,59 @@
+"""The episodes of an unfinished run that have no verdict yet, in the form of samples."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from halo_forge.episode import AgentFormat, Episode
+from halo_forge.plan import total
+from halo_forge.problems.jsonl import StoredProblem
+from halo_forge.result import RunState
+from halo_forge.results.failure_facts import EpisodeOutline, outline_of
+from halo_forge.store.following import StoreFollower
+from halo_forge.types import Sample, SampleForm, SampleKey
+
+
+class Stage(StrEnum):
+    """Why an episode has no verdict."""
+
+    RUNNING = "running"
+    INTERRUPTED = "interrupted"  # its run has stopped
+    WAITING = "waiting"  # it has ended
+
+
+@dataclass(frozen=True, slots=True)
+class UnjudgedEpisode:
+    """An episode without a verdict. Until it ends, its sample has no text, no system message and no task."""
+
+    sample: Sample
+    outline: EpisodeOutline
+    stage: Stage
+
+
+def read_unjudged(
+    store: StoreFollower, key: SampleKey, state: RunState, problem: StoredProblem | None
+) -> UnjudgedEpisode | None:
+    """Read a sample that `store` has as waiting or playing; ``None`` if it is gone, or is no episode."""
+    if key in store.waiting:
+        sample, stage = store.waiting_sample(key), Stage.WAITING
+    else:
+        sample, stage = _so_far(store, key), Stage.RUNNING if state is RunState.RUNNING else Stage.INTERRUPTED
+    if sample is None or (outline := outline_of(sample, None, problem)) is None:
+        return None
+    return UnjudgedEpisode(sample, outline, stage)
+
+
+def _so_far(store: StoreFollower, key: SampleKey) -> Sample | None:
+    if not (steps := store.steps(key)):
+        return None
+    has_tool_calls = any(call.id for step in steps for call in step.calls)
+    counted = [step for step in steps if not step.is_withheld]
+    return Sample(
+        *key,
+        text="",
+        form=SampleForm.PATCH,
+        n_tokens=total(step.n_tokens for step in counted),
+        prompt_tokens=total(step.prompt_tokens for step in counted),
+        episode=Episode(AgentFormat.TOOLS if has_tool_calls else AgentFormat.TEXT, "", "", steps),
+    )

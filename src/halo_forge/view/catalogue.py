@@ -1,0 +1,97 @@
+"""The runs that may be shown: the one that the user named, or those in a folder.
+
+A request names a run by its key here, and never by a path. A run counts only while all its files are regular files
+within the folder, so no symbolic link leads out of it.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from itertools import islice
+from pathlib import Path
+
+from halo_forge.errors import ResultFileError, StoreError, quote_path
+from halo_forge.results.result_file import looks_like_result
+from halo_forge.results.unfinished import files_of_run
+from halo_forge.store import RunFiles
+
+RAFT_SUMMARY = "summary.json"
+
+_MAX_DEPTH = 4  # levels of folders below the named one, as for `benchmark compare`
+_MOST_FILES = 50_000  # the folder may be a home directory
+_MAX_RESULT_BYTES = 16 * 1024 * 1024  # a larger file is a result only if a run's other files are beside it
+_RAFT_KEY = b'"chosen_cycle"'
+
+
+class Catalogue:
+    """Finds runs by name. A name is the path of the result within `folder`.
+
+    Attributes:
+        is_one_run: whether the user named a run, so that the others in its folder are not shown.
+    """
+
+    def __init__(self, path: str) -> None:
+        """Raises `ResultFileError` if `path` is neither a folder, nor a file, nor a run that has no result yet."""
+        real = Path(os.path.realpath(path))
+        self.is_one_run = not os.path.isdir(real)
+        self.folder = real.parent if self.is_one_run else real
+        self._paths: dict[str, Path] = {}
+        if not self.is_one_run:
+            return
+        files = files_of_run(real)
+        if files is None and not os.path.isfile(real):
+            raise ResultFileError(f"{quote_path(path)}: there is no such result, run or folder; check the path")
+        result = real if files is None else files.result
+        if not self._is_inside(result):
+            why = "one of its files is a link out of its folder, or no regular file"
+            raise ResultFileError(f"{quote_path(path)}: {why}; name the result where its files are")
+        self._paths[result.name] = result
+
+    def names(self) -> list[str]:
+        """The names of the runs that there are now."""
+        if not self.is_one_run:
+            results = filter(None, map(self._result_of, islice(self._files(), _MOST_FILES)))
+            self._paths = {path.relative_to(self.folder).as_posix(): path for path in results}
+        return [name for name, path in self._paths.items() if self._is_inside(path)]
+
+    def path(self, name: str) -> Path | None:
+        """The result file of a run, which may not exist yet; ``None`` if there is no run of this name."""
+        if name not in self._paths:
+            self.names()
+        path = self._paths.get(name)
+        return path if path is not None and self._is_inside(path) else None
+
+    def _files(self) -> Iterator[Path]:
+        for folder, subfolders, names in os.walk(self.folder):
+            is_deepest = len(Path(folder).relative_to(self.folder).parts) == _MAX_DEPTH
+            wanted = (name for name in subfolders if not name.startswith(".") and not name.endswith(".tries"))
+            subfolders[:] = [] if is_deepest else sorted(wanted)
+            yield from (Path(folder, name) for name in sorted(names) if not name.startswith("."))
+
+    def _result_of(self, file: Path) -> Path | None:
+        """The result that a file is, or whose settings it has."""
+        if file.name.endswith(".run.json"):
+            return None if (files := files_of_run(file)) is None else files.result
+        if not file.name.endswith((".json", "_results.jsonl")) or not self._is_plain_file(file):
+            return None
+        if file.suffix == ".jsonl" or os.path.exists(file.with_suffix(".samples.jsonl")):
+            return file
+        try:
+            content = file.read_bytes() if file.stat().st_size <= _MAX_RESULT_BYTES else b""
+        except OSError:
+            return None
+        return file if looks_like_result(content) or (file.name == RAFT_SUMMARY and _RAFT_KEY in content) else None
+
+    def _is_inside(self, result: Path) -> bool:
+        try:
+            files = RunFiles.of(result.with_name(result.name.removesuffix(".samples.jsonl")))
+        except (StoreError, ValueError):
+            return self._is_plain_file(result)
+        paths = [result, *files.all(), *files.tries.glob("*.samples.jsonl")]
+        return all(self._is_plain_file(path) for path in paths if os.path.lexists(path))
+
+    def _is_plain_file(self, path: Path) -> bool:
+        # A file that a run has just removed is harmless.
+        is_regular = os.path.isfile(path) or not os.path.lexists(path)
+        return is_regular and Path(os.path.realpath(path)).is_relative_to(self.folder)

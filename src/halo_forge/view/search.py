@@ -1,0 +1,54 @@
+"""Finds a text in stored samples and problems, in any case. ``app/data.js`` searches the same texts within a file."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from pathlib import Path
+from typing import TypeVar
+
+from halo_forge.types import Sample, Verdict
+
+Key = TypeVar("Key")
+
+_PLAIN = re.compile(r"[ !#-\[\]-~]+")  # characters that JSON does not escape, and that `bytes.lower` knows
+_BUFFER_BYTES = 1 << 20
+
+
+class Needle:
+    """A text to search for."""
+
+    def __init__(self, text: str) -> None:
+        self._text = text.lower()
+        self._plain_part = max(_PLAIN.findall(self._text), key=len, default="").encode()
+
+    def is_in(self, texts: Iterable[str | None]) -> bool:
+        """Whether one of `texts` contains it."""
+        return any(text and self._text in text.lower() for text in texts)
+
+    def lines_with(
+        self, path: Path, offsets: Mapping[Key, int], texts_of: Callable[[bytes], Iterable[str | None]]
+    ) -> Iterator[Key]:
+        """The keys of the lines at `offsets` whose texts contain it. Most lines are ruled out without decoding them."""
+        if not offsets:
+            return
+        with path.open("rb", _BUFFER_BYTES) as file:
+            for key, offset in offsets.items():
+                file.seek(offset)
+                raw = file.readline()
+                try:
+                    if self._plain_part in raw.lower() and self.is_in(texts_of(raw)):
+                        yield key
+                except ValueError:  # the file has just been replaced; the page will search again
+                    continue
+
+
+def searched_texts(sample: Sample, verdict: Verdict | None = None) -> Iterator[str | None]:
+    """What the model wrote and was told. An episode's first two messages are left out, because all have their words."""
+    yield from (sample.text, sample.reasoning, sample.feedback)
+    if verdict is not None:
+        yield from (verdict.detail, verdict.stdout)
+    for step in () if sample.episode is None else sample.episode.steps:
+        yield from (step.text, step.reasoning, step.format_error)
+        for call in step.calls:
+            yield from (call.shown, call.output)
