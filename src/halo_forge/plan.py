@@ -32,6 +32,15 @@ class EnginePlan:
 
 
 @dataclass(frozen=True, slots=True)
+class Typical:
+    """A rough estimate of what episodes take. `cost` is in US dollars, without a discount for cached tokens."""
+
+    prompt_tokens: int
+    completion_tokens: int
+    cost: float | None
+
+
+@dataclass(frozen=True, slots=True)
 class RunPlan:
     """The remaining work of one model on one set of problems.
 
@@ -44,6 +53,8 @@ class RunPlan:
         cost: US dollars for these tokens.
         disk_bytes: roughly the most that the missing samples take on disk.
         max_steps: of an agent's episode.
+        typical: for an agent, whose episodes seldom come near the most.
+        samples_file: where the samples are read from, if no model generates them.
     """
 
     title: str
@@ -62,6 +73,8 @@ class RunPlan:
     max_steps: int | None = None
     downloads: tuple[Download, ...] = ()
     warnings: tuple[str, ...] = ()
+    typical: Typical | None = None
+    samples_file: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,6 +116,16 @@ class DryRun:
         """The most US dollars of the runs that have a cost; ``None`` if none has."""
         known = [run.cost for run in self.runs if run.cost is not None]
         return sum(known) if known else None
+
+    @property
+    def typical(self) -> Typical | None:
+        """The estimate for all runs; ``None`` unless every run with work left has one."""
+        parts = [run.typical for run in self.runs if run.typical is not None]
+        if not parts or len(parts) < sum(run.completion_tokens != 0 for run in self.runs):
+            return None
+        costs = [part.cost for part in parts if part.cost is not None]
+        prompt_tokens = sum(part.prompt_tokens for part in parts)
+        return Typical(prompt_tokens, sum(part.completion_tokens for part in parts), sum(costs) if costs else None)
 
     @property
     def downloads(self) -> tuple[Download, ...]:

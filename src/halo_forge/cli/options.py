@@ -256,7 +256,7 @@ class AgentOptions(Options):
         bool | None,
         Option(
             "--agent/--no-agent",
-            help="Let the model work on each project in a shell. Then --samples is 1, and --max-tokens 4096 a reply.",
+            help="Let the model work on each problem in a shell. Then --samples is 1, and --max-tokens 4096 a reply.",
             show_default="only for SWE-bench",
         ),
     ] = None
@@ -268,7 +268,12 @@ class AgentOptions(Options):
         str | None, path_option(metavar="FILE", help="Take prompts and limits from a YAML file of mini-swe-agent.")
     ] = None
     max_steps: Annotated[
-        int | None, Option(metavar="N", help="The most replies of the model in one episode.", show_default="100")
+        int | None,
+        Option(
+            metavar="N",
+            help="The most replies of the model in one episode. Raise it to continue a stored run's episodes.",
+            show_default="100",
+        ),
     ] = None
 
 

@@ -14,9 +14,9 @@ from halo_forge.results.failure_facts import Fact, count_facts
 FACT_WORDS = {
     Fact.REPEATED: ("repeated itself", "the same command got the same output three times in a row"),
     Fact.NO_CHANGE: ("changed nothing", "it ended without a change that counts"),
-    Fact.OTHER_FILES: ("changed other files", "it changed none of the files that the reference changes"),
+    Fact.OTHER_FILES: ("changed other files", "it changed no file that the reference changes"),
     Fact.BROKE_TESTS: ("broke tests", "a test fails that passed before its change"),
-    Fact.NETWORK: ("tried the network", "a command needed the network, which a workspace does not have"),
+    Fact.NETWORK: ("tried the network", "a command needed the network; a workspace has none"),
 }
 """The title and the meaning of each fact."""
 

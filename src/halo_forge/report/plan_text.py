@@ -1,4 +1,4 @@
-"""Words a plan: in full for ``--dry-run``, in two lines before a real run, and as JSON."""
+"""Words a plan: in full for ``--dry-run``, briefly before a real run, and as JSON."""
 
 from __future__ import annotations
 
@@ -9,8 +9,9 @@ from pathlib import Path
 from halo_forge._util.cache import free_bytes
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import pluralise
-from halo_forge.plan import DryRun, EnginePlan, Precision, RunPlan, total
+from halo_forge.plan import DryRun, EnginePlan, Precision, RunPlan, Typical, total
 from halo_forge.report.escaping import printable
+from halo_forge.report.numbers import format_significant
 from halo_forge.types import JSONObject
 
 _UNKNOWN = "not known"
@@ -28,11 +29,13 @@ def full_text(plan: DryRun) -> str:
 
 
 def brief_lines(plan: DryRun) -> list[str]:
-    """The plan in two lines, or in one if nothing is tested."""
+    """The plan in a line each for the work, for what an agent typically takes, and for the precision."""
     first, *others = plan.runs
     size = f"{len(plan.runs)} runs" if others else pluralise(first.problems, "problem")
     cost = "" if plan.cost is None else f"; {_cost(plan)}"
     lines = [f"plan: {size}, {_samples(plan)}; tokens: {_tokens(plan)}{cost}"]
+    if plan.typical is not None:
+        lines.append(f"plan: typically {_typical(plan.typical)}")
     if plan.precision:
         least = min(plan.precision, key=lambda one: one.problems)
         where = f" on {least.benchmark}" if len(plan.precision) > 1 else ""
@@ -55,9 +58,13 @@ def _run_rows(run: RunPlan) -> Iterator[_Row]:
     limits = [f"up to {run.tries} tries each"] if run.tries > 1 else []
     limits += [f"up to {pluralise(run.max_steps, 'step')} each"] if run.max_steps is not None else []
     yield "problems", f"{run.problems:,}"
-    yield "work", ", ".join([_samples(alone), *limits])
-    yield from _token_rows(alone)
-    yield "engine", _engine(run.engine)
+    if run.samples_file is None:
+        yield "work", ", ".join([_samples(alone), *limits])
+        yield from _token_rows(alone)
+        yield "engine", _engine(run.engine)
+    else:
+        done = f" ({run.judged:,} done)" if run.judged else ""
+        yield "work", f"{pluralise(run.samples, 'sample')} to judge{done}"
     yield "result", run.output
     yield from (("WARNING", warning) for warning in run.warnings)
 
@@ -72,6 +79,8 @@ def _samples(plan: DryRun) -> str:
 
 
 def _token_rows(plan: DryRun) -> Iterator[_Row]:
+    if plan.typical is not None:
+        yield "typically", _typical(plan.typical)
     yield "tokens", _tokens(plan)
     if plan.cost is not None:
         yield "cost", _cost(plan)
@@ -88,15 +97,24 @@ def _tokens(plan: DryRun) -> str:
     if into is None:
         return f"{generated}, input {_UNKNOWN}"
     is_bound = any(run.is_agent or run.tries > 1 for run in plan.runs)
-    return f"{generated}, {'up to about' if is_bound else 'about'} {int(float(f'{into:.2g}')):,} in"
+    return f"{generated}, {'up to about' if is_bound else 'about'} {format_significant(into, 2)} in"
 
 
 def _cost(plan: DryRun) -> str:
     assert plan.cost is not None
     priced = sum(run.cost is not None for run in plan.runs)
     part = "" if priced == len(plan.runs) else f" for {priced} of the {len(plan.runs)} runs"
-    dollars = f"{plan.cost:.2g}" if 0 < plan.cost < 0.1 else f"{plan.cost:,.2f}"
-    return f"up to about ${dollars}{part}"
+    return f"up to about {_dollars(plan.cost)}{part}"
+
+
+def _typical(typical: Typical) -> str:
+    out, into = format_significant(typical.completion_tokens, 1), format_significant(typical.prompt_tokens, 1)
+    cost = "" if typical.cost is None else f", {_dollars(float(f'{typical.cost:.1g}'))} without a prompt cache"
+    return f"{out} tokens out and {into} in{cost} (a rough estimate)"
+
+
+def _dollars(amount: float) -> str:
+    return f"${format_significant(amount, 2)}" if 0 < amount < 0.1 else f"${amount:,.2f}"
 
 
 def _engine(engine: EnginePlan) -> str:

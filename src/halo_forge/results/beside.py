@@ -73,14 +73,19 @@ def evidence_of(result: Result) -> ResultEvidence:
         return ResultEvidence(gaps=(f"{quote_path(result.path)} is not the result of a run, so it has no samples.",))
     gaps: list[str] = []
     missing: list[str] = []
-    tasks = {task.id: task for task in _tasks(files, missing)}
+    tasks = stored_problems(files, missing)
     answers = tuple(_answers(files, result, tasks, gaps))
-    if answers and not gaps and result.unfinished is None:
+    if answers and not gaps and result.unfinished is None:  # a running run has more samples by now
         gaps += mismatch(result, answers)
     unjudged = tuple(_unjudged(files, result, tasks))
     if not answers and not unjudged:
         return ResultEvidence(gaps=tuple(gaps))
     return ResultEvidence(answers, tasks, (*gaps, *missing), unjudged)
+
+
+def stored_problems(files: RunFiles, gaps: list[str]) -> dict[str, StoredProblem]:
+    """The problems that a run has stored, by id. A sentence is added to `gaps` if some are missing."""
+    return {task.id: task for task in _tasks(files, gaps)}
 
 
 def scope_of(result: Result, stored_problems: Iterable[str]) -> Scope | None:
@@ -94,7 +99,7 @@ def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
     """The outline and the verdict of each episode that is stored beside `result`. No transcript is kept in memory."""
     with suppress(HaloForgeError):  # often only the result was copied
         files = RunFiles.of(Path(result.path.removesuffix(_SAMPLES)))
-        tasks = {task.id: replace(task, prompt="", tests=None, reference=None) for task in _tasks(files, [])}
+        tasks = stored_problems(files, [])
         scope = scope_of(result, ())
         for judged in () if scope is None else scope.of(read_samples_file(files.samples)):
             outline = outline_of(judged.sample, judged.verdict, tasks.get(judged.sample.problem_id))

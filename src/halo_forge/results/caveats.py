@@ -16,6 +16,7 @@ from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems.base import ProblemSet
 from halo_forge.result import Result, RunState
 from halo_forge.results.idle_tests import has_idle_test
+from halo_forge.results.swe_bench import has_official_image
 from halo_forge.results.symptoms import Affected, Symptoms, most_first
 from halo_forge.types import Anomaly, Caveat, Feedback, Problem, TestStyle
 
@@ -211,7 +212,8 @@ def _idle_tests(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _not_official_images(run: _JudgedRun) -> Iterator[Caveat]:
-    if (official := run.result.swe_bench) is not None:
+    official = run.result.swe_bench
+    if official is not None and any(map(has_official_image, run.problems)):
         what = (
             "the tests did not run in SWE-bench's official images; its official rate, which counts every instance "
             f"without a verdict as a failure, is {official.resolved} of {official.asked}"
@@ -312,8 +314,9 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
     of_format = f"try --agent-format {AgentFormat.TOOLS if is_text else AgentFormat.TEXT}"
     if 2 * agent.cut_replies > agent.format_errors:
         of_format = f"{pluralise(agent.cut_replies, 'reply', 'replies')} reached the token limit, so raise --max-tokens"
+    of_steps = "a higher --max-steps " + ("continues them" if run.result.can_continue else "needs a new --output")
     for ending, how, advice in (
-        (Ending.STEP_LIMIT, "at the step limit", "allow more with --max-steps"),
+        (Ending.STEP_LIMIT, "at the step limit", of_steps),
         (Ending.CONTEXT_FULL, "with a full context", "give the model a longer one, if it has one"),
         (Ending.FORMAT_ERRORS, "after repeated format errors", of_format),
         (Ending.COST_LIMIT, "at the cost limit", "raise cost_limit in the file of --agent-config"),

@@ -24,6 +24,7 @@ from halo_forge.runs.publish import HOW_TO_RESUME, deliver, mark_unfinished, pub
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunStore, Scope
+from halo_forge.store.identity import earlier_times
 
 PART_OF_A_RUN = "note: these numbers are of the samples asked for"
 
@@ -40,7 +41,11 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
     refuse_inputs(spec.output, spec.inputs)
     chosen = choose_problems(spec)
     source = (FromModel if spec.samples_file is None else FromFile)(spec, chosen, listener, cancel)
-    with open_judging(chosen.problems, spec, listener, cancel, spec.harness) as judging, source.open():
+    answered = source.answered() if isinstance(source, FromFile) else None
+    with (
+        open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered) as judging,
+        source.open(),
+    ):
         outputs = Outputs.checked(spec, source.output)
         settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
         counts = Counts(total=source.total, to_generate=0, scope=source.scope)
@@ -68,6 +73,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
                 metrics=parse_metrics(spec.metrics),
                 prices=spec.prices,
                 measured=measured_sessions(store) if is_whole else (),
+                earlier_times=earlier_times(store.identity) if is_whole else (),
             )
             result = add_tries(result, judging.problems, store, spec.prices)
             result = deliver(result, judging.problems, store, listener, failure=failure)

@@ -30,6 +30,7 @@ from markupsafe import Markup
 from halo_forge import __version__
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Comparison, Leaderboard
+from halo_forge.report.caveat_text import Severity
 from halo_forge.report.comparison_text import Cell
 from halo_forge.report.escaping import printable
 from halo_forge.report.html.build import Content, build
@@ -112,6 +113,7 @@ def _page(
     script = f'"use strict";\n(() => {{\n{parts}\ndocument.documentElement.dataset.ready = "";\n}})();\n'
     text = _template().render(
         colour=colour,
+        Severity=Severity,
         content=content,
         index=index,
         has_list=has_list,

@@ -9,6 +9,8 @@ from typing import Any
 
 from halo_forge.comparison.types import Comparison, Direction, Pair, Row
 from halo_forge.errors import pluralise
+from halo_forge.report.agent_text import is_agent
+from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines
 from halo_forge.report.chart_data import curves, outcome_bars, results_by_model
 from halo_forge.report.comparison_text import (
     DISTINGUISHABLE,
@@ -20,7 +22,6 @@ from halo_forge.report.comparison_text import (
     rate_cell,
     rerun_sentence,
     sides,
-    tone_of,
     verdict,
 )
 from halo_forge.report.gate_text import gate_lines
@@ -44,12 +45,11 @@ class Content:
     """Everything that the HTML report shows, except the samples.
 
     Attributes:
-        tone: ``better`` or ``worse`` if the headline states such a finding.
         evidence: the interval and the test behind the headline.
         verdicts: (direction, sentence) pairs for the findings that neither the headline nor the summary states.
         runs: the table of a page that lists runs.
         gate: the outcome of ``--require`` for each model, with its sentence.
-        warnings: reasons to doubt the numbers; shown in red.
+        caveats: what qualifies the numbers. Only those that make them wrong or incomplete are red.
         remarks: notes for readers of the numbers.
         notes: notes for readers of the samples.
         after_samples: the sections that follow the list of samples. `sections` come before it.
@@ -62,7 +62,6 @@ class Content:
     models: Sequence[str]
     sections: Sequence[Section]
     settings: Sequence[tuple[str, Sequence[str], bool]]
-    tone: str = ""
     evidence: str = ""
     runs: Table = ()
     tiles: Sequence[tuple[str, Cell]] = ()
@@ -71,7 +70,7 @@ class Content:
     verdicts: Sequence[tuple[str | None, str]] = ()
     gate: Sequence[tuple[str, str]] = ()
     details: Sequence[str] = ()
-    warnings: Sequence[str] = ()
+    caveats: Sequence[CaveatLine] = ()
     remarks: Sequence[str] = ()
     notes: Sequence[str] = ()
     after_samples: Sequence[Section] = ()
@@ -91,7 +90,7 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     sections = (
         outcome_section(results_by_model(comparison), evidences),
         _tries(rows),
-        endings_section([row.result for row in rows]),
+        endings_section(rows),
         failure_section([row.result for row in rows], evidences),
     )
     after_samples = (
@@ -107,11 +106,10 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         subline=" · ".join(_subline(rows)),
         tiles=() if several else list(_tiles(rows[0])),
         summary=_summary(comparison) if several else (),
-        tone=tone_of(comparison.pairs[0]) if len(rows) == 2 else "",
         evidence=_evidence(*against_baseline(comparison)[0]) if len(rows) == 2 and not comparison.unfinished else "",
         gate=gate_lines(comparison),
         details=list(_details(comparison)),
-        warnings=list(_warnings(comparison)),
+        caveats=list(_caveats(comparison)),
         remarks=comparison.remarks,
         notes=[*(f"{name}: {gap}" if several else gap for name, gap in gaps), *cuts],
         models=names,
@@ -148,7 +146,8 @@ def _subline(rows: Sequence[Row]) -> Iterator[str]:
         yield pluralise(rows[0].total, "problem")
     samples = [row.samples for row in rows if row.samples is not None]
     if samples:
-        yield f"{sum(samples):,} samples" + (" of all results" if len(samples) > 1 else "")
+        noun = "episode" if all(is_agent(row.result) for row in rows) else "sample"
+        yield f"{sum(samples):,} {noun}{'s' * (sum(samples) != 1)}" + (" of all results" if len(samples) > 1 else "")
     if unscored := sum(row.result.unscored for row in rows):
         yield f"{unscored:,} more not judged"
     verifier = rows[0].result.setting("verifier")
@@ -158,7 +157,7 @@ def _subline(rows: Sequence[Row]) -> Iterator[str]:
 
 def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
     for k, estimate in row.pass_at_k.items():
-        unknown = Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem")
+        unknown = Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem" if row.total != 0 else "no verdict yet")
         title = f"pass@{k}" if row.result.unfinished is None else f"pass@{k} so far"
         yield title, unknown if estimate.value is None else rate_cell(estimate)
     yield from ((name, rate_cell(estimate)) for name, estimate in row.metrics.items())
@@ -171,7 +170,7 @@ def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
         yield "judged", Cell(f"{progress.judged:,}{of_all}", f"the run is {progress.state}")
     if result.agent is not None:
         yield "steps", Cell(f"{result.agent.median_steps or 0:g}", f"median; at most {result.agent.max_steps}")
-    elif result.setting("sampling", "agent") is None:  # an agent's compile rate mostly counts empty patches
+    elif not is_agent(result):  # an agent's compile rate mostly counts empty patches
         yield "compile rate", rate_cell(row.compile_rate)
     if (solved_later := solved_in_any_try(result)) is not None:
         yield "solved", Cell(f"{solved_later} of {row.total}", f"problems; {result.solved} at the first try")
@@ -197,14 +196,19 @@ def _details(comparison: Comparison) -> Iterator[str]:
         yield rerun_sentence(pairs[0])
 
 
-def _warnings(comparison: Comparison) -> Iterator[str]:
+def _caveats(comparison: Comparison) -> Iterator[CaveatLine]:
     if comparison.forced:
-        yield "FORCED: these results are not comparable."
-        yield from comparison.forced
-    yield from comparison.caveats
+        yield CaveatLine(Severity.FAULT, "FORCED: these results are not comparable.")
+        yield from (CaveatLine(Severity.FAULT, reason) for reason in comparison.forced)
+    yield from compared_lines(comparison, has_endings=True)
     for result in (row.result for row in comparison.rows):
         if result.setting("sandbox", "tier") == "unsafe":
-            yield f"{result.name}: NO SANDBOX was used; these programs ran with their user's own rights"
+            yield without_sandbox(result.name)
+
+
+def without_sandbox(name: str) -> CaveatLine:
+    """The line for a result whose programs could have changed their tests, or anything else."""
+    return CaveatLine(Severity.FAULT, f"{name}: NO SANDBOX was used; these programs ran with their user's own rights")
 
 
 def _tries(rows: Sequence[Row]) -> Section | None:

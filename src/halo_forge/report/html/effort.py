@@ -13,6 +13,7 @@ from markupsafe import Markup
 from halo_forge.comparison import Comparison, Leaderboard, Row
 from halo_forge.report.html import charts
 from halo_forge.report.html.parts import Section, in_columns
+from halo_forge.report.numbers import format_significant
 from halo_forge.report.resource_text import model_names, resource_table, score_title
 from halo_forge.report.terminal import format_seconds
 from halo_forge.result import Hardware, Result
@@ -57,8 +58,10 @@ def effort_section(rows: Sequence[Row], evidences: Sequence[ResultEvidence]) -> 
         charts.line_chart("Samples (%) by generated tokens", _histogram(rows, tokens), "tokens of a sample"),
         charts.line_chart("Samples (%) by CPU time", _histogram(rows, cpu), "CPU seconds of a program"),
     ]
-    shown = in_columns(table, even_one=rows[0].result.agent is not None) if names else []
-    return _section("effort", "Tokens and time", histograms, shown, open_table=True)
+    has_agent = any(row.result.agent is not None for row in rows)
+    shown = in_columns(table, even_one=has_agent) if names else []  # an agent has too many figures for a row
+    note = "Episodes can differ even with the same seed, because cached prompts and the output of commands vary."
+    return _section("effort", "Tokens and time", histograms, shown, note=note if has_agent else "", open_table=True)
 
 
 def _section(id_: str, title: str, drawn: Sequence[Markup], table: Any, **more: Any) -> Section | None:
@@ -76,7 +79,7 @@ def _effort(row: Row) -> Iterator[tuple[str, str]]:
     if tokens.completion is not None:
         yield "tokens generated", f"{tokens.completion:,}"
         if row.samples:
-            yield "tokens a sample", f"{tokens.completion / row.samples:.0f}"
+            yield "tokens a sample", f"{tokens.completion / row.samples:,.0f}"
         for name, number in (
             ("of them thinking", tokens.thinking),
             ("tokens/s", tokens.per_second),
@@ -88,9 +91,9 @@ def _effort(row: Row) -> Iterator[tuple[str, str]]:
         if seconds is not None:
             yield name, format_seconds(seconds)
     if result.cost is not None and (dollars := result.cost.total) is not None:
-        yield "cost", f"${dollars:,.2f}" if dollars >= 1 else f"${dollars:.4g}"
+        yield "cost", f"${dollars:,.2f}" if dollars >= 1 else f"${format_significant(dollars, 4)}"
     if result.energy_wh is not None:
-        yield "energy", f"{result.energy_wh:.3g} Wh"
+        yield "energy", f"{format_significant(result.energy_wh)} Wh"
 
 
 def _effort_of_agent(result: Result) -> Iterator[tuple[str, str]]:
@@ -167,7 +170,7 @@ def _numbers(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, 
         elif isinstance(inner, str):
             yield name, inner
         elif isinstance(inner, int | float) and abs(inner) <= sys.float_info.max:  # neither NaN nor too large
-            yield name, f"{float(inner):,.4g}"
+            yield name, format_significant(float(inner), 4)
 
 
 def _remarks(hardware: Hardware) -> Iterator[str]:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from halo_forge.comparison import Row
 from halo_forge.episode import AgentFormat, Ending, Step
 from halo_forge.report.agent_text import ENDING_MEANINGS
+from halo_forge.report.caveat_text import ending_of
 from halo_forge.report.comparison_text import UNKNOWN, Cell
 from halo_forge.report.fact_text import FACT_WORDS
 from halo_forge.report.html.parts import Section, filter_link
@@ -15,8 +17,10 @@ from halo_forge.results.failure_facts import EpisodeOutline, Fact, FactCount, co
 from halo_forge.types import JSONObject, Outcome, Sample
 
 
-def endings_section(results: Sequence[Result]) -> Section | None:
+def endings_section(rows: Sequence[Row]) -> Section | None:
     """The section with a row for each ending, and a column for each result; ``None`` if no result is an agent's."""
+    results = [row.result for row in rows]
+    caveats = [caveat for row in rows for caveat in row.caveats]
     agents = {result.name: result.agent for result in results if result.agent is not None}
     names = dict.fromkeys([*Ending, *(name for agent in agents.values() for name in agent.endings)])
     table = []
@@ -25,14 +29,15 @@ def endings_section(results: Sequence[Result]) -> Section | None:
         if not any(counts.values()):
             continue
         title = filter_link(name.replace("_", " "), ending=name)
-        row: dict[str, str | Cell] = {"": Cell(title, ENDING_MEANINGS.get(name, ""))}
+        advice = dict.fromkeys(caveat.advice for caveat in caveats if ending_of(caveat) == name)
+        row: dict[str, str | Cell] = {"": Cell(title, "; ".join([ENDING_MEANINGS.get(name, ""), *advice]))}
         for model, count in counts.items():
             episodes = "0" if count is None else f"{count.episodes:,}"
             passed = "0" if count is None else f"{count.passed:,}"
             if len(results) == 1:
                 row |= {"episodes": episodes, "passed": passed}
             else:
-                row[model] = Cell(filter_link(episodes, ending=name, model=model), f"{passed} passed")
+                row[model] = Cell(filter_link(episodes, ending=name, model=model), f"{passed} passed") if count else "0"
         table.append(row)
     return Section("episodes", "Endings", table=table, open_table=True, is_narrow=len(results) < 3) if table else None
 

@@ -5,11 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from halo_forge.comparison import Leaderboard
+from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines
 from halo_forge.report.chart_data import results_by_model
 from halo_forge.report.comparison_text import against_baseline
 from halo_forge.report.gate_text import gate_lines
-from halo_forge.report.html.build import Content, flat_settings, outcome_section, setting_rows, verdict_on
+from halo_forge.report.html.build import (
+    Content,
+    flat_settings,
+    outcome_section,
+    setting_rows,
+    verdict_on,
+    without_sandbox,
+)
 from halo_forge.report.html.effort import resource_section
+from halo_forge.report.html.episodes import failure_section
 from halo_forge.report.html.parts import Section
 from halo_forge.report.leaderboard_text import legend, score_tables
 from halo_forge.results.beside import ResultEvidence
@@ -24,6 +33,7 @@ def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence],
             for number, table in enumerate(further, 2)
         ),
         outcome_section(results_by_model(board), evidences),
+        failure_section(results_by_model(board), evidences),
     )
     settings = [
         dict(flat_settings({benchmark: result.run for benchmark, result in board.results(model).items()}))
@@ -45,7 +55,7 @@ def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence],
             if pair.distinguishable and pair.b == board.baseline
         ],
         gate=gate_lines(board),
-        warnings=list(_warnings(board)),
+        caveats=list(_caveats(board)),
         remarks=board.remarks,
         notes=[*gaps, *cuts],
         models=board.models,
@@ -55,9 +65,9 @@ def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence],
     )
 
 
-def _warnings(board: Leaderboard) -> Iterator[str]:
-    yield from (f"FORCED, not comparable: {line}" for line in board.forced)
-    yield from board.caveats
+def _caveats(board: Leaderboard) -> Iterator[CaveatLine]:
+    yield from (CaveatLine(Severity.FAULT, f"FORCED, not comparable: {line}") for line in board.forced)
+    yield from compared_lines(board)
     for model in board.models:
         if any(result.setting("sandbox", "tier") == "unsafe" for result in board.results(model).values()):
-            yield f"{model}: NO SANDBOX was used; these programs ran with their user's own rights"
+            yield without_sandbox(model)

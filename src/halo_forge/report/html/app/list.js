@@ -17,9 +17,9 @@ function showList() {
   const list = hasEpisodes ? episodeTable(items) : problemList(items, page * size + 1);
   keepingFocus(byId("problems"), () => byId("problems").replaceChildren(list));
   byId("h-samples").textContent = hasEpisodes ? "Episodes" : "Problems and samples";
-  byId("text-filter").placeholder = hasEpisodes ? "in commands, outputs, thinking, diffs" : "in prompts, answers, messages";
+  byId("text-filter").placeholder = hasEpisodes ? "commands, outputs, thinking" : "in prompts, answers, messages";
   byId("status").textContent = statusWords(chosen);
-  byId("save-ids").disabled = listed.length === 0;
+  byId("save-ids").hidden = listed.length === 0;
   byId("pages").hidden = pages < 2;
   byId("page-at").textContent = `Page ${page + 1} of ${pages}`;
   byId("page-back").disabled = page === 0;
