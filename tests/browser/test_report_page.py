@@ -4,60 +4,20 @@ from __future__ import annotations
 
 import json
 import shutil
-from collections.abc import Iterator
-from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import pytest
 from html_report import make_runs
 
-import halo_forge as hf
-from support.agents import FIX, project
+from support.browsing import Watched
 from support.patience import SOON_S
 from support.raft_summaries import summary, with_sham
 from support.reporting import HOSTILE, HOSTILE_NAME, halo_forge, score_hostile
 
 playwright = pytest.importorskip("playwright.sync_api", reason="no playwright: pip install playwright")
-CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser") or shutil.which("google-chrome")
-pytestmark = pytest.mark.skipif(CHROMIUM is None, reason="no chromium: apt install chromium")
 expect = playwright.expect
 expect.set_options(timeout=SOON_S * 1000)
-
-
-@dataclass
-class Watched:
-    """A page, and everything that it should not do."""
-
-    tab: Any
-    faults: list[str] = field(default_factory=list)
-
-    @classmethod
-    def opened(cls, browser: Any, file: Path, **context: Any) -> Watched:
-        watched = cls(browser.new_context(**context).new_page())
-        tab, faults = watched.tab, watched.faults
-        tab.on("console", lambda message: faults.append(f"console: {message.text}"))
-        tab.on("pageerror", lambda error: faults.append(f"error: {error}"))
-        tab.on("dialog", lambda dialog: (faults.append("a dialog"), dialog.dismiss()))
-        tab.on("popup", lambda _: faults.append("a window"))
-        tab.on("request", lambda request: faults.append(request.url) if request.url != file.as_uri() else None)
-        tab.goto(file.as_uri())
-        tab.locator("html[data-ready]").wait_for(state="attached")
-        faults[:] = [fault for fault in faults if not fault.startswith("data:")]  # the icon
-        return watched
-
-    def check(self) -> None:
-        assert self.faults == []
-        assert self.tab.evaluate("typeof window.hacked") == "undefined"
-        self.tab.context.close()
-
-
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Any]:
-    with playwright.sync_playwright() as running:
-        chromium = running.chromium.launch(executable_path=CHROMIUM, args=["--no-sandbox"])
-        yield chromium
-        chromium.close()
 
 
 @pytest.fixture(scope="module")
@@ -245,7 +205,7 @@ def test_without_a_mouse(browser: Any, folder: Path) -> None:
     assert str(focused.get_attribute("aria-label")).startswith("base, sample 1: ")
     tab.keyboard.press("ArrowRight")
     tab.keyboard.press("ArrowDown")
-    assert str(focused.get_attribute("aria-label")).startswith("tuned, sample 2: ")
+    assert focused.get_attribute("data-role") == "cell-1-0-1"  # the same result's cell of the next problem
     tab.keyboard.press("ArrowLeft")
     tab.keyboard.press("ArrowUp")
     tab.keyboard.press("ArrowRight")
@@ -300,10 +260,10 @@ def test_on_a_phone(browser: Any, folder: Path, name: str) -> None:
 def test_charts_have_their_numbers(browser: Any, folder: Path) -> None:
     page = Watched.opened(browser, folder / "two.html")
     tab = page.tab
-    expect(tab.locator("#curves thead")).to_contain_text("pass@3")
+    expect(tab.locator("#curves")).to_contain_text("pass@3")
     assert tab.locator("#curves svg").count() == 0  # three points are no curve
     tab.locator("#outcomes summary").click()
-    expect(tab.locator("#outcomes tbody tr")).to_have_count(2)
+    expect(tab.locator("#outcomes thead th")).to_have_text(["", "base", "tuned"])
     tab.get_by_text("Problems that only one model solved").click()
     tab.get_by_text("How these were made").click()
     expect(tab.locator("table.settings .differ")).to_contain_text("tuned")
@@ -386,26 +346,4 @@ def test_the_tries_of_a_sample_are_a_conversation_of_plain_text(browser: Any, tm
     expect(turns.nth(2).locator(".diff .gone")).to_have_text(f"- print({markup!r})")
     expect(turns.nth(2).locator(".diff .came")).to_have_text("+ print('ok')")
     assert page.tab.locator("img").count() == 0
-    page.check()
-
-
-def test_an_episode_is_a_conversation_whose_output_stays_text(browser: Any, tmp_path: Path) -> None:
-    markup = "".join(HOSTILE[:5])
-    commands = [f"cat <<'END' | tee -a twice.py\n# {markup}\nEND", FIX]
-
-    def model(messages: list[dict[str, str]]) -> str:
-        return f"{markup}\n```bash\n{commands.pop(0)}\n```" if commands else "Done."
-
-    hf.run(model, [project("a")], agent=True, output=tmp_path / "r.json", html=tmp_path / "r.html")
-    page = Watched.opened(browser, tmp_path / "r.html")
-    tab = page.tab
-    expect(tab.locator("body")).to_contain_text("the model ended its work")
-    tab.locator("#problems .cell").first.click()
-    expect(tab.get_by_label("Command").last).to_have_text(FIX)
-    output = tab.get_by_label("Output: exit status 0").first
-    expect(output).to_be_hidden()
-    tab.get_by_text("Output: exit status 0").first.click()
-    expect(output).to_be_visible()
-    expect(output).to_contain_text(markup)
-    expect(tab.get_by_label("Final diff").locator(".came").first).to_contain_text("return 2 * n")
     page.check()

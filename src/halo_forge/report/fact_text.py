@@ -22,11 +22,11 @@ FACT_WORDS = {
 
 
 def fact_lines(result: Result) -> Iterator[RenderableType]:
-    """A table of the facts that a failed episode has, if there is any. It reads the samples beside the result."""
+    """A table of the facts that some episode has, if one has failed. It reads the samples beside the result."""
     if result.agent is None:
         return
-    counts = {fact: count for fact, count in count_facts(stored_outlines(result)).items() if count.failed}
-    if not counts:
+    counts = {fact: count for fact, count in count_facts(stored_outlines(result)).items() if count.occurs}
+    if not any(count.of_failed for count in counts.values()):
         return
     table = Table(box=None, pad_edge=False, header_style="dim")
     table.add_column("why it failed")

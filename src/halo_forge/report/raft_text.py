@@ -114,11 +114,6 @@ def sentences(run: RaftRun) -> Iterator[str]:
         yield f"This run {'' if took else 'was '}{course}."
 
 
-def warnings(run: RaftRun) -> Iterator[str]:
-    """The sentences of `warning_lines`."""
-    return (line.sentence for line in warning_lines(run))
-
-
 def warning_lines(run: RaftRun) -> Iterator[CaveatLine]:
     """Warnings about the run's numbers: the tests' caveats, other caveats, and differences in test conditions.
 

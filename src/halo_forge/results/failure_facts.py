@@ -74,6 +74,11 @@ class FactCount:
     passed: int = 0
     of_passed: int = 0
 
+    @property
+    def occurs(self) -> bool:
+        """Whether any episode has the fact."""
+        return bool(self.failed or self.passed)
+
 
 def outline_of(sample: Sample, verdict: Verdict | None, problem: StoredProblem | None) -> EpisodeOutline | None:
     """The outline of a sample's episode; ``None`` if it has none. `verdict` is ``None`` until the sample is judged."""

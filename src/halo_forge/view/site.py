@@ -104,6 +104,7 @@ class Selection:
         self._has_list = has_list
         self._by_path = {str(reader.path): reader for reader in readers}
         self._compared: Comparison | Leaderboard | None = None
+        self._page_s = 0.0  # the CPU time of the last page
 
     def _update(self) -> None:
         for reader in self.readers:
@@ -126,7 +127,9 @@ class Selection:
         evidences = evidences_of(compared, lambda result: self._by_path[result.path].evidence())
 
         def server() -> JSONObject:
-            pause = _PATIENCE * (time.thread_time() - started)
+            # The faster of two, because one page also pays for importing scipy.
+            before, self._page_s = self._page_s, time.thread_time() - started
+            pause = _PATIENCE * min(before, self._page_s)
             return {"results": version, "interval": INTERVAL_S, "pause": pause, "patience": _PATIENCE}
 
         return to_served_html(compared, evidences, server, has_list=self._has_list)

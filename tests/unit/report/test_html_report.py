@@ -17,6 +17,7 @@ import pytest
 from halo_forge._util.truncate import CUT
 from halo_forge.comparison.build import build_comparison
 from halo_forge.comparison.types import Comparison
+from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.report.chart_data import curves, outcome_counts
 from halo_forge.report.html import to_html
@@ -24,6 +25,7 @@ from halo_forge.report.html.charts import Line, line_chart, outcome_chart, pass_
 from halo_forge.report.html.packing import LARGEST_BYTES, Packed, pack
 from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence, StoredAnswer
+from halo_forge.results.failure_facts import outline_of
 from halo_forge.types import JSONObject, Outcome, Sample, Verdict
 from support.comparing import changed, result
 from support.reporting import HOSTILE, Structure
@@ -225,12 +227,38 @@ def test_no_hardware(value: object) -> None:
     assert b'id="hardware"' not in to_html(one(hardware=value), [ResultEvidence()])
 
 
-def test_a_loss_is_named_and_marked_as_one() -> None:
+def test_two_results_are_columns_and_their_finding_is_stated_once() -> None:
     results = [result("base", [(1, 1)] * 20), result("new", [(1, 0)] * 20)]
     loss, gain = (
         to_html(build_comparison(results, name, (1,)), [ResultEvidence()] * 2).decode() for name in ("base", "new")
     )
     assert "<h1>new is worse than base: -100.0 pts" in loss
-    assert 'class="badge worse"' in loss
-    assert 'class="badge better"' not in loss
-    assert 'class="badge better"' in gain
+    assert "<h1>base is better than new: +100.0 pts" in gain
+    text = loss.partition("<body>")[2].partition("<script")[0]
+    assert (text.count("100.0 pts"), text.count("paired p"), text.count("istinguishable")) == (1, 1, 0)
+    assert re.search(r"<thead>.*?base</th>.*?new</th></tr></thead>", text)
+
+
+def test_limits_and_what_a_pass_proves_are_not_red() -> None:
+    caveats = [
+        {"kind": "in_process", "what": "the tests ran in one process"},
+        {"kind": "agent_step_limit", "what": "2 ended at the limit", "advice": "allow more"},
+        {"kind": "cut_off", "what": "3 were cut off"},
+    ]
+    agent = {"episodes": 2, "median_steps": 1.0, "endings": {"step_limit": {"episodes": 2}}}
+    page = to_html(one(caveats=caveats, agent=agent), [ResultEvidence()]).decode()
+    assert 'section class="warning"' not in page
+    assert page.count("forge a pass") == 1
+    assert "2 ended at the limit" not in page
+    assert "it reached the step limit; allow more" in page
+    assert re.search(r'class="caution"[^>]*>\s*<p>a: 3 were cut off', page)
+
+
+def test_a_long_output_keeps_its_end_and_says_so() -> None:
+    output = f"start{random_text(0, 100_000)}end"
+    episode = Episode(AgentFormat.TOOLS, "", "", (Step("", (Call("1", "make", output, 2),)),), Ending.FINISHED)
+    sample, verdict = Sample("p0", 0, "", episode=episode), Verdict("p0", 0, Outcome.NO_CODE, False)
+    packed = pack(one(), [ResultEvidence((StoredAnswer(sample, verdict, outline=outline_of(sample, verdict, None)),))])
+    kept = opened(packed.blocks[0])["answers"][0][0]["episode"]["steps"][0]["calls"][0]["output"]
+    assert kept == f"{output[:32_000]}\n[… 36,008 characters are left out of this file …]\n{output[-32_000:]}"
+    assert packed.cuts[0].startswith("1 output or message keeps only the first and the last 32,000 characters")

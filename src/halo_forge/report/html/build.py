@@ -249,8 +249,8 @@ def _curves(comparison: Comparison) -> Section | None:
     ]
     note = "The chance that at least one of k samples is right, with 95% intervals for new problems of this kind."
     if len(ks) < charts.FEWEST_POINTS:
-        return Section("curves", "pass@k", note=note, table=table, open_table=True)
-    return Section("curves", "pass@k", [charts.pass_at_k_chart(drawn)], note, table, has_model_colours=True)
+        return Section("curves", "pass@k", note=note, table=in_columns(table), open_table=True)
+    return Section("curves", "pass@k", [charts.pass_at_k_chart(drawn)], note, in_columns(table), has_model_colours=True)
 
 
 def outcome_section(results: Sequence[Result], evidences: Sequence[ResultEvidence]) -> Section | None:

@@ -56,14 +56,14 @@ def failure_section(results: Sequence[Result], evidences: Sequence[ResultEvidenc
     failures = [outcome.value for outcome in Outcome if outcome in outcomes]
     table = []
     for fact in Fact:
-        if not any(fact in found and found[fact].failed for found in counts.values()):
+        if not any(fact in found and found[fact].occurs for found in counts.values()):
             continue
         title, meaning = FACT_WORDS[fact]
         row: dict[str, str | Cell] = {"": Cell(filter_link(title, fact=fact), meaning)}
         for model, found in counts.items():
             row |= _fact_cells(fact, found.get(fact), failures, model if len(results) > 1 else None)
         table.append(row)
-    note = "" if table else "No failed episode has any of the facts that halo-forge looks for."
+    note = "" if table else "No episode has any of the facts that halo-forge looks for."
     return Section("facts", "Why it failed", note=note, table=table, open_table=True, is_narrow=len(results) < 3)
 
 

@@ -56,8 +56,9 @@ async function render() {
   });
   const parts = views.some((view) => view.answer?.episode) ? episodeParts(problem, views, texts.task) : sampleParts(problem, views, texts);
   const scrolled = dialog.scrollTop;
+  const followsEnd = scrolled > 0 && scrolled + dialog.clientHeight >= dialog.scrollHeight - 4; // as tail -f does
   keepingFocus(dialog, () => dialog.replaceChildren(heading(problem, place), ...parts));
-  dialog.scrollTop = scrolled;
+  dialog.scrollTop = followsEnd && views.some((view) => isUnjudged(view.sample)) ? dialog.scrollHeight : scrolled;
 }
 
 function sampleParts(problem, views, texts) {
@@ -85,10 +86,12 @@ function heading(problem, place) {
   };
   const close = make("button", { type: "button", "data-role": "close", class: "quiet",
     click: () => byId("detail").close() }, "Close");
+  const lastStep = make("button", { type: "button", "data-role": "last", class: "quiet",
+    click: () => byId("detail").scrollTo(0, byId("detail").scrollHeight) }, "Last step ↓");
   const about = [problem.category, problem.language].filter(Boolean).join(" · ");
   return make("div", { class: "detail-head" },
     make("h2", { id: "detail-title" }, ...nameNodes(problem.id), make("small", {}, ...visible(about))),
-    make("div", { class: "buttons" }, go(-1, "Previous", "back"), go(1, "Next", "on"), close));
+    make("div", { class: "buttons" }, hasEpisodes ? lastStep : "", go(-1, "Previous", "back"), go(1, "Next", "on"), close));
 }
 
 function promptPart(task, language, isOpen) {

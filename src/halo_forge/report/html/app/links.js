@@ -54,7 +54,7 @@ function setUpLinks() {
     const segment = event.target.closest("#outcomes .seg");
     if (segment) {
       const bars = [...byId("outcomes").querySelectorAll(".label, .seg")];
-      const label = bars.slice(0, bars.indexOf(segment)).findLast((one) => one.matches(".label"));
+      const label = bars.slice(0, bars.indexOf(segment)).filter((one) => one.matches(".label")).pop();
       const outcome = [...segment.classList].find((name) => name.startsWith("o-")).slice(2);
       const model = isComparison && index.models.includes(label.textContent) ? label.textContent : "";
       location.hash = linkTo(null, { outcome, model });

@@ -1,0 +1,131 @@
+"""The plain facts about an episode: when each is true, when it is unknown, and how they are counted."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+import halo_forge as hf
+from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
+from halo_forge.problems.jsonl import StoredProblem, parse_stored, to_stored
+from halo_forge.problems.references import changed_files
+from halo_forge.project import Instance
+from halo_forge.report.console import TextConsole
+from halo_forge.report.terminal import render
+from halo_forge.results.failure_facts import EpisodeOutline, Fact, FactCount, count_facts, outline_of
+from halo_forge.tasks.project.messages import failure_details
+from halo_forge.tasks.project.reports import Status, TestResult
+from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Verdict
+from support.agents import FIX, project
+
+PASSED = Verdict("p", 0, Outcome.ACCEPTED, True)
+
+
+def patch(*paths: str) -> str:
+    return "".join(f"diff --git a/{path} b/{path}\n@@ -1 +1 @@\n-diff --git a/x b/x\n+new\n" for path in paths)
+
+
+INSTANCE = Instance("p", "a/b", "abcdef0", patch("src/a.py"), "", ("test_new", "test_other"), ("test_old",), "")
+STORED = parse_stored(to_stored(Problem("p", "Fix it.", Language.PYTHON, instance=INSTANCE)))
+
+
+def outline(
+    *calls: Call, text: str = "", verdict: Verdict = PASSED, problem: StoredProblem | None = STORED
+) -> EpisodeOutline:
+    episode = Episode(AgentFormat.TOOLS, "", "", tuple(Step("", (call,)) for call in calls), Ending.FINISHED)
+    found = outline_of(Sample("p", 0, text, SampleForm.PATCH, episode=episode), verdict, problem)
+    assert found is not None
+    return found
+
+
+def failing(*names: str) -> Verdict:
+    detail = failure_details([TestResult(name, Status.FAILED) for name in names], 3) + "\n\ncleanup: failed"
+    return Verdict("p", 0, Outcome.WRONG_ANSWER, True, 3 - len(names), 3, detail)
+
+
+def test_repeating_needs_three_equal_steps_in_a_row() -> None:
+    same, other = Call("1", "ls", "a", 0), Call("2", "ls", "b", 0)
+    assert outline(other, same, replace(same, id="3"), same).first_steps == {Fact.REPEATED: 4}
+    assert not outline(same, same, other, same).facts[Fact.REPEATED]
+
+
+@pytest.mark.parametrize(
+    ("command", "uses_network"),
+    [
+        ("pip install numpy", True),
+        ("cd x && /opt/bin/python3.9 -m pip install -q numpy | tail", True),
+        ("sudo apt-get -y install dvipng", True),
+        ("curl -sI https://example.com", True),
+        ("git fetch origin", True),
+        ("cat > a <<EOF\ntext\nEOF\nnpm install", True),
+        ("pip install -e .", False),
+        ("pip list", False),
+        ("curl http://localhost:8000", False),
+        ("grep -r 'pip install' docs", False),
+        ("cat > README <<'EOF'\npip install numpy\nEOF", False),
+    ],
+)
+def test_commands_that_need_the_network(command: str, uses_network: bool) -> None:
+    assert outline(Call("1", command, "", 0)).facts[Fact.NETWORK] is uses_network
+
+
+def test_a_network_error_counts_only_if_the_command_failed() -> None:
+    error = "OSError: Network is unreachable"
+    assert outline(Call("1", "python fetch.py", error, 1)).facts[Fact.NETWORK]
+    assert not outline(Call("1", "cat errors.py", error, 0)).facts[Fact.NETWORK]
+
+
+def test_no_change_and_other_files_exclude_each_other() -> None:
+    for text, expected in {
+        "": (True, False),
+        patch("b.py"): (False, True),
+        patch("b.py", "src/a.py"): (False, False),
+    }.items():
+        facts = outline(text=text).facts
+        assert (facts[Fact.NO_CHANGE], facts[Fact.OTHER_FILES]) == expected
+
+
+def test_paths_with_spaces_quotes_and_new_names() -> None:
+    headers = ["a/x b/y.py b/x b/y.py", r'"a/\303\244.py" "b/\303\244.py"', "a/old.py b/newer.py"]
+    text = "".join(f"diff --git {header}\n" for header in headers)
+    assert changed_files(text) == ["x b/y.py", "ä.py", "old.py", "newer.py"]
+
+
+def test_only_a_test_that_passed_before_can_be_broken() -> None:
+    assert not outline(verdict=failing("test_new")).facts[Fact.BROKE_TESTS]
+    assert outline(verdict=failing("test_old")).facts[Fact.BROKE_TESTS]
+    assert outline(verdict=replace(failing("test_new", "test_other", "test_old"), detail="")).facts[Fact.BROKE_TESTS]
+    assert Fact.BROKE_TESTS not in outline(verdict=Verdict("p", 0, Outcome.TIME_LIMIT, True, 0, 3)).facts
+
+
+def test_unknown_facts_and_unjudged_episodes_are_not_counted() -> None:
+    failed, not_judged = failing("test_old"), Verdict("p", 0, Outcome.JUDGE_ERROR, None)
+    wrong_file = patch("b.py")
+    counts = count_facts(
+        [
+            (outline(text=wrong_file, verdict=failed), failed),
+            (outline(text=wrong_file, verdict=failed, problem=None), failed),
+            (outline(text=patch("src/a.py")), PASSED),
+            (outline(verdict=not_judged), not_judged),
+        ]
+    )
+    assert counts[Fact.OTHER_FILES] == FactCount(failed=1, of_failed=1, passed=0, of_passed=1)
+    assert counts[Fact.NO_CHANGE] == FactCount(failed=0, of_failed=2, passed=0, of_passed=1)
+
+
+def test_the_terminal_counts_them_and_does_without_the_samples(tmp_path: Path) -> None:
+    def model(messages: list[dict[str, str]]) -> str:
+        return f"```bash\n{FIX}\n```" if len(messages) == 2 and "[a]" in messages[1]["content"] else "Done."
+
+    def printed() -> list[str]:
+        console = TextConsole()
+        with console.capture() as captured:
+            console.print(render(result))
+        return [" ".join(line.split()) for line in captured.get().splitlines()]
+
+    result = hf.run(model, [project("a"), project("b")], agent=True, output=tmp_path / "r.json")
+    assert any(line.startswith("changed nothing 1 of 1 0 of 1") for line in printed())
+    (tmp_path / "r.samples.jsonl").unlink()
+    assert not any("why it failed" in line for line in printed())
