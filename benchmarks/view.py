@@ -24,7 +24,7 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from itertools import islice
@@ -174,9 +174,19 @@ def viewing(result: Path) -> Iterator[tuple[psutil.Process, str]]:
             server.terminate()
 
 
-def cpu_s(*processes: psutil.Process) -> float:
-    """The CPU time of some processes so far."""
-    return sum(sum(process.cpu_times()[:2]) for process in processes)
+def cpu_s(process: psutil.Process) -> float:
+    """The CPU time of a process so far."""
+    return sum(process.cpu_times()[:2])
+
+
+def browser_cpu_s(before: dict[int, float] | None = None) -> dict[int, float]:
+    """The CPU time of each process of the browser, since `before`."""
+    found = {}
+    for process in psutil.Process().children(recursive=True):
+        with suppress(psutil.Error):
+            if "chrom" in process.name():
+                found[process.pid] = cpu_s(process) - (before or {}).get(process.pid, 0.0)
+    return found
 
 
 def peak_mb(process: psutil.Process) -> float:
@@ -186,9 +196,11 @@ def peak_mb(process: psutil.Process) -> float:
 
 def timed(what: str, server: psutil.Process, action: Callable[[], object]) -> None:
     """Print how long an action in the browser takes, and the server's part of it."""
-    started, used = time.monotonic(), cpu_s(server)
+    started, of_server, of_browser = time.monotonic(), cpu_s(server), browser_cpu_s()
     action()
-    print(f"  {what}: {time.monotonic() - started:.2f} s, {cpu_s(server) - used:.2f} s of the server's CPU time")
+    elapsed = time.monotonic() - started
+    used = f"server {cpu_s(server) - of_server:.2f} s, browser {sum(browser_cpu_s(of_browser).values()):.2f} s"
+    print(f"  {what}: {elapsed:.2f} s; CPU time: {used}", flush=True)
 
 
 def measure_reading(tab: Page, result: Path) -> None:
@@ -236,8 +248,7 @@ def measure_watching(tab: Page, result: Path) -> None:
         with viewing(files.result) as (server, address), files.samples.open("ab", buffering=0) as samples:
             tab.goto(address)
             tab.locator("table.episodes tbody tr").first.wait_for()
-            browser = [one for one in psutil.Process().children(recursive=True) if "chrom" in one.name()]
-            started, before = time.monotonic(), (cpu_s(server), cpu_s(*browser))
+            started, of_server, of_browser = time.monotonic(), cpu_s(server), browser_cpu_s()
             for second in range(1, WATCHED_S + 1):
                 lane = second // 10 + second % LANES
                 log.add(problems[lane], 0, steps[lane], playing[lane].sample.episode.steps[steps[lane]])
@@ -247,7 +258,7 @@ def measure_watching(tab: Page, result: Path) -> None:
                     sample, verdict = replace(ended.sample, problem_id=name), replace(ended.verdict, problem_id=name)
                     samples.write(encode_judged(JudgedSample(sample, verdict, Times())))
                 time.sleep(1)
-            used = (cpu_s(server) - before[0], cpu_s(*filter(psutil.Process.is_running, browser)) - before[1])
+            used = (cpu_s(server) - of_server, sum(browser_cpu_s(of_browser).values()))
             shares = [seconds / (time.monotonic() - started) for seconds in used]
             print(f"  watching: server {shares[0]:.2%} of a CPU, {peak_mb(server):.0f} MB; browser {shares[1]:.2%}")
             print(f"    {tab.locator('.tiles div', has_text='judged').inner_text()!r}")

@@ -45,8 +45,9 @@ def agent(scripts: dict[str, list[str]]) -> Callable[[list[dict[str, str]]], str
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     place = tmp_path_factory.mktemp("episodes")
-    hf.run(agent(SCRIPTS), PROBLEMS, agent=True, max_steps=5, output=place / "weak.json", html=place / "weak.html")
-    hf.run(agent({name: [FIX] for name in SCRIPTS}), PROBLEMS, agent=True, max_steps=5, output=place / "strong.json")
+    for name, scripts in {"weak": SCRIPTS, "strong": {name: [FIX] for name in SCRIPTS}}.items():
+        files = {"output": place / f"{name}.json", "html": place / f"{name}.html"}
+        hf.run(agent(scripts), PROBLEMS, agent=True, max_steps=5, model_name=name, **files)
     return place
 
 
@@ -145,7 +146,7 @@ def test_picked_runs_are_compared_in_columns_also_on_a_phone(browser: Any, serve
     expect(tab.locator("table.episodes .group")).to_have_text(["strong", "weak"])
     assert tab.evaluate("document.documentElement.scrollWidth") == 390
     tab.locator("#episodes tr", has_text="finished").get_by_role("link", name="2", exact=True).click()
-    expect(tab.get_by_label("Result", exact=False).locator("option:checked")).to_have_text("weak")
+    expect(tab.locator("#model-filter")).to_have_value("weak")
     expect(names(tab)).to_have_count(2)
     tab.get_by_role("link", name="errs").click()
     expect(tab.get_by_label("Final diff")).to_have_count(2)
@@ -175,7 +176,7 @@ def test_a_live_run_is_followed_to_its_end(browser: Any, tmp_path: Path, monkeyp
         expect(row).to_contain_text("echo first output")
         row.get_by_role("link", name="one").click()
         expect(tab.get_by_label("Output: exit status 0")).to_contain_text("first output")
-        tab.get_by_text("Thinking").click()
+        tab.get_by_text("Thinking", exact=True).click()
         replies.put("```bash\necho 'print(2 - 1)' > solution.py; touch other.txt\n```")
         expect(tab.get_by_label("Command")).to_have_count(2)
         expect(tab.get_by_label("Thinking")).to_be_visible()  # what was unfolded stays so

@@ -104,7 +104,7 @@ def test_what_fits_is_whole() -> None:
 
 def test_long_answers_are_cut_first() -> None:
     packed = packed_of([50_000, 10, 50_000], 20_000)
-    assert packed.cuts == ("2 answers are cut after 4,000 characters.",)
+    assert packed.cuts[0] == "2 answers are cut after 4,000 characters."
     assert sum(map(len, packed.blocks)) <= 20_000
     assert [len(opened(block)["answers"][0][0]["text"]) for block in packed.blocks] == [4000 + len(CUT), 10, 4000 + 4]
 

@@ -101,7 +101,7 @@ function stepsColumn({ model, answer }, task, language) {
     ...(task ? testParts(task, language) : [])));
   const drawn = steps.map((step, at) => {
     const tags = Object.keys(firstSteps).filter((fact) => firstSteps[fact] === at + 1);
-    const isRunning = answer.letter === "P" && at === steps.length - 1;
+    const isRunning = answer.letter === "P" && at === steps.length - 1 && step.calls.some((call) => call.output === null);
     return once(at, [step, tags, isRunning], () => stepPart(step, model, at + 1, tags, isRunning));
   });
   return make("section", { class: "column" }, titleFor(model, "Steps"),
