@@ -48,7 +48,7 @@ const wordsOf = (letter) => index.words[outcomeOf(letter)] ?? UNJUDGED[letter][1
 const glyphOf = (letter) => (letter === "A" ? "✓" : letter);
 const spaced = (name) => name.replaceAll("_", " ");
 const keyOf = (model) => "key m" + (model % 8) + (model < 8 ? "" : " again");
-const grouped = (number) => number.toLocaleString("en");
+const grouped = new Intl.NumberFormat("en").format;
 const counted = (number, word) => grouped(number) + " " + word + (number === 1 ? "" : "s");
 const passedLater = (problem, model) => problem.later?.[model] ?? 0;
 /** The share of a result's samples that passed in any try. */

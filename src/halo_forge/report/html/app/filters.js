@@ -122,7 +122,7 @@ function showChips(key, samples, choices) {
       title, make("span", { class: "count", "aria-hidden": "true" }, grouped(counts.get(value) ?? 0)));
   });
   const group = byId(`${key}-filter`);
-  group.replaceChildren(group.firstElementChild, ...chips);
+  updateChildren(group, [group.firstElementChild, ...chips]);
   group.hidden = !wanted[key].length && [...counts.values()].every((count) => count === samples.length);
 }
 
@@ -130,7 +130,7 @@ function showSelect(key, isUseful, choices) {
   const select = byId(`${key}-filter`);
   const isSame = choices.length === select.length && choices.every(([value], at) => select[at].value === value);
   if (!isSame) select.replaceChildren(...choices.map(([value, title]) => make("option", { value }, title)));
-  select.value = wanted[key];
+  if (select.value !== wanted[key]) select.value = wanted[key];
   select.parentElement.hidden = !isUseful && !wanted[key];
 }
 

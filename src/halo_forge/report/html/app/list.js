@@ -14,14 +14,17 @@ function showList() {
   const pages = Math.max(1, Math.ceil(listed.length / size));
   page = Math.min(page, pages - 1);
   const items = listed.slice(page * size, (page + 1) * size);
-  const list = hasEpisodes ? episodeTable(items) : problemList(items, page * size + 1);
-  keepingFocus(byId("problems"), () => byId("problems").replaceChildren(list));
-  byId("h-samples").textContent = hasEpisodes ? "Episodes" : "Problems and samples";
+  const place = byId("problems");
+  keepingFocus(place, () => {
+    if (hasEpisodes) showTable(place, episodeTable(items));
+    else place.replaceChildren(problemList(items, page * size + 1));
+  });
+  updateText("h-samples", hasEpisodes ? "Episodes" : "Problems and samples");
   byId("text-filter").placeholder = hasEpisodes ? "commands, outputs, thinking" : "in prompts, answers, messages";
-  byId("status").textContent = statusWords(chosen);
+  updateText("status", statusWords(chosen));
   byId("save-ids").hidden = listed.length === 0;
   byId("pages").hidden = pages < 2;
-  byId("page-at").textContent = `Page ${page + 1} of ${pages}`;
+  updateText("page-at", `Page ${page + 1} of ${pages}`);
   byId("page-back").disabled = page === 0;
   byId("page-on").disabled = page === pages - 1;
 }

@@ -56,6 +56,17 @@ function episodeTable(rows) {
   return make("table", { class: "episodes" }, head, body);
 }
 
+/** Put a table into `place`. The rows that are there already stay, with whatever the reader has selected in them. */
+function showTable(place, table) {
+  const old = place.querySelector("table");
+  if (!old?.tHead.isEqualNode(table.tHead) || old.rows.length !== table.rows.length) {
+    place.replaceChildren(table);
+    return;
+  }
+  const oldRows = [...old.rows];
+  [...table.rows].forEach((row, at) => row.isEqualNode(oldRows[at]) || oldRows[at].replaceWith(row));
+}
+
 const classOf = (column) => (column.isNumber ? "number" : column.key) + (isComparison && column === COLUMNS[0] ? " first" : "");
 
 /** A column's heading. Clicks sort by it, reverse that order, and return to the given order. */

@@ -21,6 +21,15 @@ function keepingFocus(part, redraw) {
   if (role) part.querySelector(`[data-role="${CSS.escape(role)}"]`)?.focus({ preventScroll: true });
 }
 
+/** Give `parent` these children, unless it has equal ones. A live page redraws often, and layout costs the most. */
+function updateChildren(parent, nodes) {
+  const old = parent.childNodes;
+  const isSame = nodes.length === old.length && nodes.every((node, at) => node.isEqualNode(old[at]));
+  if (!isSame) parent.replaceChildren(...nodes);
+}
+
+const updateText = (id, text) => updateChildren(byId(id), [document.createTextNode(text)]);
+
 function setUpTheme() {
   const button = byId("theme");
   const system = matchMedia("(prefers-color-scheme: dark)");
