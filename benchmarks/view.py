@@ -55,7 +55,7 @@ COMMAND = re.compile(r"```bash\s*\n(.*?)\n```", re.DOTALL)
 EXIT_CODE = re.compile(r"<returncode>(-?\d+)</returncode>")
 SEARCHES = ("RecursionError", "no such text anywhere", "reproduce")  # in few episodes, in none, and in most
 LANES = 8
-WATCHED_S = 60
+WATCHED_S = 120
 ENDINGS = {"Submitted": Ending.FINISHED, "LimitsExceeded": Ending.COST_LIMIT}
 
 

@@ -24,7 +24,7 @@ from halo_forge.view.reader import RunReader
 from halo_forge.view.search import Needle
 
 INTERVAL_S = 2.0  # between a page's questions about changes
-_PATIENCE = 150  # a page waits this many times as long as its last update took, so watching takes under 1% of a CPU
+_PATIENCE = 100  # a page waits this many times as long as its last update took, which limits the cost of watching
 _KEPT_SELECTIONS = 4  # their runs stay in memory
 
 
