@@ -83,5 +83,8 @@ def _instance(problem: Problem) -> Instance:
 
 
 KIND = Kind(
-    lambda problem: problem.instance is not None, lambda problem: problem.prompt, InstanceTask, typical_steps=40
+    accepts=lambda problem: problem.instance is not None,
+    describe=lambda problem: problem.prompt,
+    open=InstanceTask,
+    typical_steps=40,
 )
