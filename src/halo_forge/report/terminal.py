@@ -14,6 +14,7 @@ from halo_forge.errors import pluralise
 from halo_forge.metrics import Metric
 from halo_forge.report.agent_text import ENDING_MEANINGS, effort_lines, is_agent
 from halo_forge.report.caveat_text import CaveatLine, Severity, ending_of, lines_of
+from halo_forge.report.fact_text import fact_lines
 from halo_forge.report.numbers import format_significant
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.result import AgentCount, Cost, Hardware, Result
@@ -64,6 +65,7 @@ def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
         parts += [Text(), *_tries(result)]
     if result.agent is not None:
         parts += [Text(), _endings(result.agent, _advice(result, caveats)), *map(Text, effort_lines(result))]
+        parts += fact_lines(result)
     if lines:
         parts += [Text(), *lines]
     if len(result.by_category) > 1:

@@ -9,6 +9,8 @@ from typing import Any
 
 from halo_forge.comparison.types import Comparison, Direction, Pair, Row
 from halo_forge.errors import pluralise
+from halo_forge.report.agent_text import is_agent
+from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines
 from halo_forge.report.chart_data import curves, outcome_bars, results_by_model
 from halo_forge.report.comparison_text import (
     DISTINGUISHABLE,
@@ -20,12 +22,13 @@ from halo_forge.report.comparison_text import (
     rate_cell,
     rerun_sentence,
     sides,
+    verdict,
 )
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.html import charts
 from halo_forge.report.html.effort import effort_section, hardware_section, resource_section
-from halo_forge.report.html.episodes import episode_section
-from halo_forge.report.html.parts import Section, Table
+from halo_forge.report.html.episodes import endings_section, failure_section
+from halo_forge.report.html.parts import MOST_COLUMNS, Section, Table, filter_link, in_columns
 from halo_forge.report.terminal import format_interval, format_percent
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.result import Result
@@ -42,9 +45,11 @@ class Content:
     """Everything that the HTML report shows, except the samples.
 
     Attributes:
-        verdicts: for several results, a (direction, sentence) pair for each comparison with the baseline.
+        evidence: the interval and the test behind the headline.
+        verdicts: (direction, sentence) pairs for the findings that neither the headline nor the summary states.
+        runs: the table of a page that lists runs.
         gate: the outcome of ``--require`` for each model, with its sentence.
-        warnings: reasons to doubt the numbers; shown in red.
+        caveats: what qualifies the numbers. Only those that make them wrong or incomplete are red.
         remarks: notes for readers of the numbers.
         notes: notes for readers of the samples.
         after_samples: the sections that follow the list of samples. `sections` come before it.
@@ -57,13 +62,15 @@ class Content:
     models: Sequence[str]
     sections: Sequence[Section]
     settings: Sequence[tuple[str, Sequence[str], bool]]
+    evidence: str = ""
+    runs: Table = ()
     tiles: Sequence[tuple[str, Cell]] = ()
     summary: Table = ()
     summary_legend: Sequence[str] = ()
     verdicts: Sequence[tuple[str | None, str]] = ()
     gate: Sequence[tuple[str, str]] = ()
     details: Sequence[str] = ()
-    warnings: Sequence[str] = ()
+    caveats: Sequence[CaveatLine] = ()
     remarks: Sequence[str] = ()
     notes: Sequence[str] = ()
     after_samples: Sequence[Section] = ()
@@ -83,7 +90,8 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     sections = (
         outcome_section(results_by_model(comparison), evidences),
         _tries(rows),
-        episode_section([row.result for row in rows]),
+        endings_section(rows),
+        failure_section([row.result for row in rows], evidences),
     )
     after_samples = (
         _categories(comparison),
@@ -98,10 +106,10 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         subline=" · ".join(_subline(rows)),
         tiles=() if several else list(_tiles(rows[0])),
         summary=_summary(comparison) if several else (),
-        verdicts=[verdict_on(pair, line) for pair, line in against_baseline(comparison)],
+        evidence=_evidence(*against_baseline(comparison)[0]) if len(rows) == 2 and not comparison.unfinished else "",
         gate=gate_lines(comparison),
         details=list(_details(comparison)),
-        warnings=list(_warnings(comparison)),
+        caveats=list(_caveats(comparison)),
         remarks=comparison.remarks,
         notes=[*(f"{name}: {gap}" if several else gap for name, gap in gaps), *cuts],
         models=names,
@@ -125,12 +133,21 @@ def _headline(comparison: Comparison) -> str:
     return f"{pair.a} is worse than {pair.b}: {format_points(pair.difference)} pts at {comparison.measure()}."
 
 
+def _evidence(pair: Pair, sentence: str) -> str:
+    """The sentence on the only pair, without the difference and the verdict, which the headline has."""
+    if pair.difference is None:
+        return sentence
+    _, shorter = verdict_on(pair, sentence)
+    return shorter.replace(f"{format_points(pair.difference)} pts, ", "", 1).replace(f" {verdict(pair)}", "", 1)
+
+
 def _subline(rows: Sequence[Row]) -> Iterator[str]:
     if len({row.total for row in rows}) == 1 and rows[0].total is not None:
         yield pluralise(rows[0].total, "problem")
     samples = [row.samples for row in rows if row.samples is not None]
     if samples:
-        yield f"{sum(samples):,} samples" + (" of all results" if len(samples) > 1 else "")
+        noun = "episode" if all(is_agent(row.result) for row in rows) else "sample"
+        yield f"{sum(samples):,} {noun}{'s' * (sum(samples) != 1)}" + (" of all results" if len(samples) > 1 else "")
     if unscored := sum(row.result.unscored for row in rows):
         yield f"{unscored:,} more not judged"
     verifier = rows[0].result.setting("verifier")
@@ -140,14 +157,20 @@ def _subline(rows: Sequence[Row]) -> Iterator[str]:
 
 def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
     for k, estimate in row.pass_at_k.items():
-        unknown = Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem")
-        yield f"pass@{k}", unknown if estimate.value is None else rate_cell(estimate)
+        unknown = Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem" if row.total != 0 else "no verdict yet")
+        title = f"pass@{k}" if row.result.unfinished is None else f"pass@{k} so far"
+        yield title, unknown if estimate.value is None else rate_cell(estimate)
     yield from ((name, rate_cell(estimate)) for name, estimate in row.metrics.items())
     result = first_try(row.result)
     if (official := result.swe_bench) is not None and official.official_rate is not None:
         of_all = f"{official.resolved} resolved of {official.asked}, judged or not"
         yield "official rate", Cell(f"{official.official_rate:.1%}", of_all)
-    if result.agent is None:  # an agent's compile rate mostly counts empty patches
+    if (progress := result.unfinished) is not None:
+        of_all = "" if progress.wanted is None else f" of {progress.wanted:,}"
+        yield "judged", Cell(f"{progress.judged:,}{of_all}", f"the run is {progress.state}")
+    if result.agent is not None:
+        yield "steps", Cell(f"{result.agent.median_steps or 0:g}", f"median; at most {result.agent.max_steps}")
+    elif not is_agent(result):  # an agent's compile rate mostly counts empty patches
         yield "compile rate", rate_cell(row.compile_rate)
     if (solved_later := solved_in_any_try(result)) is not None:
         yield "solved", Cell(f"{solved_later} of {row.total}", f"problems; {result.solved} at the first try")
@@ -158,25 +181,34 @@ def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
 def _summary(comparison: Comparison) -> Table:
     rows = comparison_table(comparison)
     known = [title for title in rows[0] if any(row[title] != Cell(UNKNOWN) for row in rows)]
-    return [{title: row[title] for title in known} for row in rows]
+    if len(rows) == 2:  # the headline has the difference
+        known = [title for title in known if title not in ("difference", "p")]
+    return in_columns([{title: row[title] for title in known} for row in rows])
 
 
 def _details(comparison: Comparison) -> Iterator[str]:
     pairs = [pair for pair, _ in against_baseline(comparison)]
-    for pair in pairs:
+    for pair, line in against_baseline(comparison):
+        if len(pairs) > 1:
+            yield line
         yield from sides(pair)
     if len(pairs) == 1 and pairs[0].difference is not None:
         yield rerun_sentence(pairs[0])
 
 
-def _warnings(comparison: Comparison) -> Iterator[str]:
+def _caveats(comparison: Comparison) -> Iterator[CaveatLine]:
     if comparison.forced:
-        yield "FORCED: these results are not comparable."
-        yield from comparison.forced
-    yield from comparison.caveats
+        yield CaveatLine(Severity.FAULT, "FORCED: these results are not comparable.")
+        yield from (CaveatLine(Severity.FAULT, reason) for reason in comparison.forced)
+    yield from compared_lines(comparison, has_endings=True)
     for result in (row.result for row in comparison.rows):
         if result.setting("sandbox", "tier") == "unsafe":
-            yield f"{result.name}: NO SANDBOX was used; these programs ran with their user's own rights"
+            yield without_sandbox(result.name)
+
+
+def without_sandbox(name: str) -> CaveatLine:
+    """The line for a result whose programs could have changed their tests, or anything else."""
+    return CaveatLine(Severity.FAULT, f"{name}: NO SANDBOX was used; these programs ran with their user's own rights")
 
 
 def _tries(rows: Sequence[Row]) -> Section | None:
@@ -217,8 +249,8 @@ def _curves(comparison: Comparison) -> Section | None:
     ]
     note = "The chance that at least one of k samples is right, with 95% intervals for new problems of this kind."
     if len(ks) < charts.FEWEST_POINTS:
-        return Section("curves", "pass@k", note=note, table=table, open_table=True)
-    return Section("curves", "pass@k", [charts.pass_at_k_chart(drawn)], note, table, has_model_colours=True)
+        return Section("curves", "pass@k", note=note, table=in_columns(table), open_table=True)
+    return Section("curves", "pass@k", [charts.pass_at_k_chart(drawn)], note, in_columns(table), has_model_colours=True)
 
 
 def outcome_section(results: Sequence[Result], evidences: Sequence[ResultEvidence]) -> Section | None:
@@ -237,8 +269,8 @@ def outcome_section(results: Sequence[Result], evidences: Sequence[ResultEvidenc
         "Outcomes",
         [charts.outcome_chart(bars)],
         "How the first tries were judged." if has_tries else "How the samples were judged.",
-        table,
-        legend=[(f"o-{outcome.value}", name) for outcome, name in present.items()],
+        in_columns(table),
+        legend=[(f"o-{outcome.value}", filter_link(name, outcome=outcome)) for outcome, name in present.items()],
     )
 
 
@@ -247,20 +279,26 @@ def _categories(comparison: Comparison) -> Section | None:
         return None
     table: list[dict[str, str | Cell]] = []
     for category in comparison.categories:
+        title = Cell(filter_link(category.name, category=category.name), pluralise(category.problems, "problem"))
+        if 1 < len(comparison.rows) <= MOST_COLUMNS:
+            rates = {row.result.name: category.pass_at_k.get(row.result.name) for row in comparison.rows}
+            cells = {name: Cell(UNKNOWN) if rate is None else rate_cell(rate) for name, rate in rates.items()}
+            table.append({"": title, **cells})
+            continue
         for number, row in enumerate(comparison.rows):
             estimate = category.pass_at_k.get(row.result.name)
             if estimate is None:
                 continue
             table.append(
                 {
-                    "category": Cell(category.name, pluralise(category.problems, "problem")) if number == 0 else "",
+                    "category": title if number == 0 else "",
                     **({"result": row.result.name} if len(comparison.rows) > 1 else {}),
                     comparison.measure(): format_percent(estimate),
                     "95% interval": format_interval(estimate),
                     "": charts.interval_bar(estimate, number),
                 }
             )
-    note = "Differences between categories are shown, not tested."
+    note = f"{comparison.measure()} by category. Differences between categories are shown, not tested."
     return Section("categories", "Categories", note=note, table=table, open_table=True)
 
 

@@ -12,10 +12,11 @@ from markupsafe import Markup
 
 from halo_forge.comparison import Comparison, Leaderboard, Row
 from halo_forge.report.html import charts
-from halo_forge.report.html.parts import Section
+from halo_forge.report.html.parts import Section, in_columns
+from halo_forge.report.numbers import format_significant
 from halo_forge.report.resource_text import model_names, resource_table, score_title
 from halo_forge.report.terminal import format_seconds
-from halo_forge.result import Hardware
+from halo_forge.result import Hardware, Result
 from halo_forge.results.beside import ResultEvidence
 from halo_forge.results.tries import AfterTries
 
@@ -57,7 +58,10 @@ def effort_section(rows: Sequence[Row], evidences: Sequence[ResultEvidence]) -> 
         charts.line_chart("Samples (%) by generated tokens", _histogram(rows, tokens), "tokens of a sample"),
         charts.line_chart("Samples (%) by CPU time", _histogram(rows, cpu), "CPU seconds of a program"),
     ]
-    return _section("effort", "Tokens and time", histograms, table if names else [], open_table=True)
+    has_agent = any(row.result.agent is not None for row in rows)
+    shown = in_columns(table, even_one=has_agent) if names else []  # an agent has too many figures for a row
+    note = "Episodes can differ even with the same seed, because cached prompts and the output of commands vary."
+    return _section("effort", "Tokens and time", histograms, shown, note=note if has_agent else "", open_table=True)
 
 
 def _section(id_: str, title: str, drawn: Sequence[Markup], table: Any, **more: Any) -> Section | None:
@@ -71,10 +75,11 @@ def _section(id_: str, title: str, drawn: Sequence[Markup], table: Any, **more: 
 def _effort(row: Row) -> Iterator[tuple[str, str]]:
     result = row.result
     tokens, timing = result.tokens, result.timing
+    yield from _effort_of_agent(result)
     if tokens.completion is not None:
         yield "tokens generated", f"{tokens.completion:,}"
         if row.samples:
-            yield "tokens a sample", f"{tokens.completion / row.samples:.0f}"
+            yield "tokens a sample", f"{tokens.completion / row.samples:,.0f}"
         for name, number in (
             ("of them thinking", tokens.thinking),
             ("tokens/s", tokens.per_second),
@@ -86,9 +91,31 @@ def _effort(row: Row) -> Iterator[tuple[str, str]]:
         if seconds is not None:
             yield name, format_seconds(seconds)
     if result.cost is not None and (dollars := result.cost.total) is not None:
-        yield "cost", f"${dollars:,.2f}" if dollars >= 1 else f"${dollars:.4g}"
+        yield "cost", f"${dollars:,.2f}" if dollars >= 1 else f"${format_significant(dollars, 4)}"
     if result.energy_wh is not None:
-        yield "energy", f"{result.energy_wh:.3g} Wh"
+        yield "energy", f"{format_significant(result.energy_wh)} Wh"
+
+
+def _effort_of_agent(result: Result) -> Iterator[tuple[str, str]]:
+    if (agent := result.agent) is None:
+        return
+    tokens = result.tokens
+    if agent.median_steps is not None:
+        yield "steps, median", f"{agent.median_steps:g}"
+    for name, number in (
+        ("steps, at most", agent.max_steps),
+        ("commands", agent.commands),
+        ("format errors", agent.format_errors),
+        ("broken tool calls, not in tokens and cost", agent.withheld_replies or None),
+        ("longest conversation", agent.max_context),
+    ):
+        if number is not None:
+            yield name, f"{number:,}"
+    if tokens.prompt:
+        episodes = agent.episodes + result.unscored  # the token counts include those without a verdict
+        yield "tokens in, a sample", f"{tokens.prompt / max(1, episodes):,.0f}"
+        if tokens.cached is not None:
+            yield "of them from the cache", f"{tokens.cached / tokens.prompt:.0%}"
 
 
 def _histogram(rows: Sequence[Row], found: Sequence[Sequence[float]]) -> list[charts.Line]:
@@ -143,7 +170,7 @@ def _numbers(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, 
         elif isinstance(inner, str):
             yield name, inner
         elif isinstance(inner, int | float) and abs(inner) <= sys.float_info.max:  # neither NaN nor too large
-            yield name, f"{float(inner):,.4g}"
+            yield name, format_significant(float(inner), 4)
 
 
 def _remarks(hardware: Hardware) -> Iterator[str]:

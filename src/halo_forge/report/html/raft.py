@@ -24,7 +24,7 @@ from halo_forge.report.raft_text import (
     measure_table,
     pair_in_words,
     sentences,
-    warnings,
+    warning_lines,
 )
 from halo_forge.results.raft_run import BASELINE, BETTER, FINAL, SHAM, UNLIKE, WORSE, RaftRun
 
@@ -46,7 +46,7 @@ def raft_content(run: RaftRun) -> Content:
         tiles=list(_tiles(run)),
         summary=measure_table(run),
         verdicts=list(_verdicts(run)),
-        warnings=list(warnings(run)),
+        caveats=list(warning_lines(run)),
         remarks=[first_line(run), *sentences(run)],
         models=[run.model],
         sections=list(_sections(run)),
