@@ -108,9 +108,10 @@ def test_models_and_environments_are_named_and_not_fetched(
     halo.write("set.jsonl", shapes.record(environment="dependencies: [python=3.9.20, iniconfig=2.0.0]"))
     plan, _ = dry(halo, *RUN, "-m", "smollm2-135m", env={"XDG_CACHE_HOME": str(top / "cache")})
     (run,) = plan["runs"]
-    model, clone, environment = run["downloads"]
+    model, clone, environment, instance = run["downloads"]
     assert (model["size_bytes"], clone["size_bytes"], run["engine"]["context"]) == (98_362_432, None, None)
     assert environment["what"].startswith("1 environment for 1 instance")
+    assert instance["what"].startswith("1 instance to install and check")
     assert not [path for name in ("*.gguf", "clone-*", "environment-*") for path in top.rglob(name)]
 
 

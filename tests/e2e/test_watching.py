@@ -48,6 +48,7 @@ def test_a_failed_assertion_shows_the_value_to_the_user_and_not_to_the_model(hal
     assert last["plain"] in shown
 
 
+@pytest.mark.smoke
 def test_a_report_prints_finished_and_stopped_runs_in_every_format(halo: CommandLine) -> None:
     assert halo(*RUN).status == 0
     finished = halo(*REPORT)

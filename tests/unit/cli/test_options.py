@@ -36,7 +36,7 @@ COMMANDS = {
     "raft train": (training.RaftOptions, OF_RAFT),
     "sft train": (training.SftOptions, (training.TrainingOptions,)),
     "data check": (tools.CheckOptions, (ProblemOptions, JudgingOptions)),
-    "data prepare": (tools.PrepareOptions, (JudgingOptions,)),
+    "data prepare": (tools.PrepareOptions, (ProblemOptions, JudgingOptions)),
     "data from-repo": (from_repo.FromRepoOptions, (JudgingOptions,)),
     "data export": (export.DataExportOptions, (ProblemOptions,)),
     "models export": (export.ModelExportOptions, (ProblemOptions, SamplingOptions, JudgingOptions)),
