@@ -5,6 +5,7 @@ from __future__ import annotations
 import difflib
 from collections.abc import Iterator
 
+from halo_forge.answers.edits.diffs import unquoted
 from halo_forge.project import Project
 from halo_forge.types import Problem, SampleForm
 
@@ -50,16 +51,7 @@ def _paths_of(names: str) -> list[str]:
         separator = ' "b/' if names.endswith('"') else " b/"
         old, _, rest = names.partition(separator)
         new = separator[1:] + rest
-    return [_unquoted(path)[2:] for path in (old, new)]
-
-
-def _unquoted(path: str) -> str:
-    if not path.startswith('"'):
-        return path
-    try:
-        return path[1:-1].encode().decode("unicode_escape").encode("latin-1").decode(errors="replace")
-    except UnicodeError:
-        return path[1:-1]
+    return [unquoted(path)[2:] for path in (old, new)]
 
 
 def _patch_lines(project: Project) -> Iterator[str]:

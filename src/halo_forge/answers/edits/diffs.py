@@ -145,13 +145,17 @@ def _header_paths(lines: Sequence[str], at: int) -> tuple[str, str]:
 
 
 def _path(text: str) -> str:
-    """A path without the date after it. git puts an unusual one in quotes, with escapes."""
-    path = text.partition("\t")[0].strip()
+    """A path without the date after it."""
+    return unquoted(text.partition("\t")[0].strip())
+
+
+def unquoted(path: str) -> str:
+    """A path as the file system has it. git puts an unusual one in quotes, with escapes."""
     if len(path) > 1 and path[0] == path[-1] == '"':
         with suppress(UnicodeError):
             # The escapes stand for bytes of UTF-8, and Latin-1 turns each character back into its byte.
             unescaped = path[1:-1].encode().decode("unicode_escape")
-            return unescaped.encode("latin-1").decode()
+            return unescaped.encode("latin-1").decode(errors="replace")
     return path
 
 
