@@ -10,6 +10,7 @@ from rich.text import Text
 from halo_forge.episode import Call, EpisodeProgress, Step
 from halo_forge.errors import pluralise
 from halo_forge.report.escaping import printable
+from halo_forge.report.fact_text import FACT_WORDS
 from halo_forge.report.numbers import format_count
 from halo_forge.report.terminal import OUTCOME_STYLES, format_seconds, plain_table
 from halo_forge.result import Result, RunState
@@ -56,14 +57,14 @@ def overview_parts(result: Result, overview: Overview, width: int) -> Iterator[R
         yield from playing_lines(overview.playing, width, _LISTED_EPISODES)
     if not overview.failed:
         return
-    has_endings = any(ending is not None for _, ending in overview.failed)
+    has_endings = any(kind.ending is not None for kind in overview.failed)
     table = plain_table("not passed", *(["ending"] if has_endings else []), "", "problems")
     table.columns[-2].justify = "right"
     table.columns[-1].overflow = "fold"
-    for (outcome, ending), problems in sorted(overview.failed.items(), key=lambda item: -len(item[1])):
+    for (outcome, ending, facts), problems in sorted(overview.failed.items(), key=lambda item: -len(item[1])):
         ids = sorted(set(problems))
         listed = ", ".join(ids[:_LISTED_IDS]) + (", …" if len(ids) > _LISTED_IDS else "")
-        endings = [ending or ""] if has_endings else []
+        endings = [", ".join([ending or "", *(FACT_WORDS[fact][0] for fact in facts)])] if has_endings else []
         table.add_row(Text(outcome.value, OUTCOME_STYLES[outcome]), *endings, str(len(problems)), listed)
     yield Text()
     yield table

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import NamedTuple
 
 from halo_forge.episode import Ending, EpisodeProgress, Step
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
 from halo_forge.result import Result
 from halo_forge.results.beside import stored_problems
+from halo_forge.results.failure_facts import Fact, outline_of
 from halo_forge.results.unfinished import Restart, RunWatch
 from halo_forge.store import JudgedSample, RunFiles, Scope
 from halo_forge.store.following import StoreFollower
@@ -17,16 +19,24 @@ from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Sample
 
 
+class FailureKind(NamedTuple):
+    """What failures have in common if one example stands for them. `facts` are those that a step shows."""
+
+    outcome: Outcome
+    ending: Ending | None = None
+    facts: tuple[Fact, ...] = ()
+
+
 @dataclass(slots=True)
 class Overview:
     """Which problems of a run are worth a look.
 
     Attributes:
-        failed: the problem of each sample that did not pass, by its outcome and by its episode's ending.
+        failed: the problem of each sample that did not pass, by the kind of failure.
         playing: the episodes that have a step and no ending.
     """
 
-    failed: dict[tuple[Outcome, Ending | None], list[str]] = field(default_factory=dict)
+    failed: dict[FailureKind, list[str]] = field(default_factory=dict)
     playing: tuple[EpisodeProgress, ...] = ()
 
     def add(self, news: Iterable[Restart | JudgedSample]) -> None:
@@ -35,8 +45,14 @@ class Overview:
             if isinstance(one, Restart):
                 self.failed.clear()
             elif not one.verdict.passed:
-                ending = None if one.sample.episode is None else one.sample.episode.ending
-                self.failed.setdefault((one.verdict.outcome, ending), []).append(one.sample.problem_id)
+                self.failed.setdefault(_kind_of(one), []).append(one.sample.problem_id)
+
+
+def _kind_of(failure: JudgedSample) -> FailureKind:
+    outline = outline_of(failure.sample, failure.verdict, None)
+    if outline is None:
+        return FailureKind(failure.verdict.outcome)
+    return FailureKind(failure.verdict.outcome, outline.ending, tuple(outline.first_steps))
 
 
 def overview_of_unfinished(files: RunFiles) -> tuple[Result, Overview]:

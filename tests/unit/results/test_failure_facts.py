@@ -15,6 +15,8 @@ from halo_forge.project import Instance
 from halo_forge.report.console import TextConsole
 from halo_forge.report.terminal import render
 from halo_forge.results.failure_facts import EpisodeOutline, Fact, FactCount, count_facts, outline_of
+from halo_forge.results.inspecting import Overview
+from halo_forge.store import JudgedSample, Times
 from halo_forge.tasks.project.messages import failure_details
 from halo_forge.tasks.project.reports import Status, TestResult
 from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Verdict
@@ -129,3 +131,15 @@ def test_the_terminal_counts_them_and_does_without_the_samples(tmp_path: Path) -
     assert any(line.startswith("changed nothing 1 of 1 0 of 1") for line in printed())
     (tmp_path / "r.samples.jsonl").unlink()
     assert not any("why it failed" in line for line in printed())
+
+
+def test_the_overview_has_examples_for_each_fact_that_a_step_shows() -> None:
+    def failure(name: str, *commands: str) -> JudgedSample:
+        steps = tuple(Step("", (Call("1", command, "", 0),)) for command in commands)
+        sample = Sample(name, 0, "", episode=Episode(AgentFormat.TOOLS, "", "", steps, Ending.FINISHED))
+        return JudgedSample(sample, Verdict(name, 0, Outcome.NO_CODE, False), Times())
+
+    overview = Overview()
+    overview.add([failure("a", "pip install x"), failure("b", "ls"), failure("c", *["ls"] * 3), failure("d", "pwd")])
+    listed = {kind.facts: ids for kind, ids in overview.failed.items()}
+    assert listed == {(Fact.NETWORK,): ["a"], (): ["b", "d"], (Fact.REPEATED,): ["c"]}

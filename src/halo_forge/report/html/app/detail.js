@@ -184,7 +184,7 @@ function answerParts(answer, task, language) {
 
 function verdictParts(answer, task) {
   const parts = [];
-  if (answer.detail) parts.push(make("h4", {}, "What the compiler or the tests said"), plainBox("Messages", answer.detail));
+  if (answer.detail) parts.push(make("h4", {}, "Details of the verdict"), plainBox("Messages", answer.detail));
   if (answer.stdout !== undefined) parts.push(...outputParts(answer, task));
   return parts;
 }

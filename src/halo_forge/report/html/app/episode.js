@@ -135,7 +135,8 @@ function resultParts(call, isRunning) {
   }
   const status = call.exitCode === null ? "stopped at a limit" : `exit status ${call.exitCode}`;
   const output = edgeBox(`Output: ${status}`, call.output, "output");
-  return call.exitCode === 0 ? [output] : [output, make("p", { class: "status failed" }, status)];
+  const isSaid = call.exitCode === 0 || call.output.split("\n", 1)[0] === status;
+  return isSaid ? [output] : [output, make("p", { class: "status failed" }, status)];
 }
 
 /** A text's first and last lines, with a button for the rest. It is whole if the rest has the text of the search. */
