@@ -154,7 +154,9 @@ def test_runs_on_several_benchmarks_are_a_leaderboard(url: str) -> None:
 def test_steps_verdicts_and_the_end_of_the_process_are_changes(tmp_path: Path) -> None:
     problem = Problem("p", "Do it.", Language.PYTHON)
     with RunStore.open(tmp_path / "x.json", {"model": {"name": "m"}}) as store, viewing(tmp_path) as server:
-        store.write_pending(PendingResult({"model": {"name": "m"}, "samples": 2}, (ProblemFacts.of(problem),), wanted=2))
+        store.write_pending(
+            PendingResult({"model": {"name": "m"}, "samples": 2}, (ProblemFacts.of(problem),), wanted=2)
+        )
         first = data(server.url, "changes", run="x.json")
         assert "unjudged" not in data(server.url, "changes", run="x.json", seen=first["version"])
         log = StepLog(store.files.steps, lambda key: False)
