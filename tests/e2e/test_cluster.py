@@ -29,6 +29,7 @@ from support.serving import serving
 pytestmark = pytest.mark.slow
 
 HUMANEVAL = load_problems("humaneval").problems
+WITH_RANDOM_INPUTS = {problem.id for problem in HUMANEVAL if "random" in (problem.tests or "")}
 SCORE = ("benchmark", "score", "samples.jsonl", "-p", "humaneval", "--k", "1", "--no-hardware-metrics", "-o")
 
 
@@ -53,7 +54,11 @@ def write_samples(halo: CommandLine, count: int) -> None:
 
 def verdicts(halo: CommandLine, name: str) -> list[tuple[Any, ...]]:
     keys = ("problem_id", "index", "outcome", "detail", "text")
-    return sorted(tuple(line[key] for key in keys) for line in halo.lines(f"{name}.samples.jsonl"))
+    lines = halo.lines(f"{name}.samples.jsonl")
+    for line in lines:
+        if line["problem_id"] in WITH_RANDOM_INPUTS:  # the details show the input that was drawn
+            line["detail"] = line["detail"].partition("the last call of the solution")[0]
+    return sorted(tuple(line[key] for key in keys) for line in lines)
 
 
 def without_times(result: dict[str, Any]) -> dict[str, Any]:
