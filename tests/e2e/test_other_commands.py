@@ -130,7 +130,8 @@ def test_doctor(halo: CommandLine) -> None:
 def test_doctor_ends_with_what_to_install(halo: CommandLine) -> None:
     answer = halo("doctor", env={"PATH": "/nowhere", "COLUMNS": "80"})
     assert re.search(r"^go +no *$", answer.out, re.MULTILINE)
-    assert max(map(len, answer.out.splitlines())) <= 80
+    # A command stays on one line, so that it can be copied, and the path of Python may have any length.
+    assert max(len(line) for line in answer.out.splitlines() if " -m pip install " not in line) <= 80
     assert answer.out.index("  go is not installed; install it (apt install golang-go)") > answer.out.index("Missing")
 
 
