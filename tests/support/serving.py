@@ -154,6 +154,10 @@ class Server:
 
     async def _die(self) -> None:
         self._is_alive = False  # for connections that were accepted and not served yet
+        # asyncio leaks a connection if its server closes between the accept and the next turn of the loop.
+        for listener in self._server.sockets:
+            self._loop.remove_reader(listener.fileno())
+        await asyncio.sleep(0)
         self._server.close()
         for writer in self._open:
             writer.transport.abort()
