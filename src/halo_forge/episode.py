@@ -1,11 +1,12 @@
 """The frozen data types of an episode: the transcript of an agent's work on one problem.
 
-Nothing is run here: `halo_forge.solvers.agent` plays episodes, and a `halo_forge.types.Sample` carries one.
+Nothing is run here: `halo_forge.solvers` plays episodes, and a `halo_forge.types.Sample` carries one.
 """
 
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
@@ -36,6 +37,15 @@ class Ending(StrEnum):
     COST_LIMIT = "cost_limit"  # only with a configuration of mini-swe-agent
     FILTERED = "content_filter"  # a hosted server cut or withheld a reply
     REFUSED = "refused"  # the server kept refusing this conversation while it answered other requests
+    CRASHED = "crashed"  # an agent program ended before the model had
+    HUNG = "hung"  # an agent program sent no request for a long time
+
+
+class Aside(StrEnum):
+    """What a step of an agent program is, if it is not a part of the main conversation."""
+
+    SIDE = "side"  # such as a subagent's step, or a title
+    SUMMARY = "summary"  # it replaced the earlier turns of the main conversation
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,9 +57,9 @@ class Call:
         command: the shell's command; empty for a tool that runs none.
         output: the whole message with which the model was told the result; ``None`` if the command was not run,
             or if it submitted the patch.
-        exit_code: ``None`` if the command was not run, or if a limit ended it.
+        exit_code: ``None`` if the command was not run, if a limit ended it, or if an agent program ran it.
         echo: see `Step.echo`.
-        tool, arguments: set only if they are not those of the tool ``bash`` with `command`.
+        tool, arguments: set only in the calls of an agent program.
     """
 
     id: str
@@ -71,9 +81,14 @@ class Call:
         return {TOOL_ARGUMENT: self.command} if self.arguments is None else self.arguments
 
     @property
+    def is_command(self) -> bool:
+        """Whether it is a call of the shell."""
+        return bool(self.command) or self.tool is None
+
+    @property
     def shown(self) -> str:
         """The call for a reader: its command, or else its tool and arguments."""
-        if self.command or self.tool is None:
+        if self.is_command:
             return self.command
         return f"{self.tool} {json.dumps(self.tool_arguments, ensure_ascii=False)}"
 
@@ -93,6 +108,9 @@ class Step:
         echo: fields of the reply that its server wants back in later requests. A sample keeps them only if its
             episode can be continued.
         duration_s: the elapsed time of the request and of the commands; ``None`` in the runs of earlier releases.
+            For an agent program, it is that of the request alone.
+        aside: ``None`` in the main conversation.
+        told: what an agent program has newly told the model before this reply, besides the results of calls.
     """
 
     text: str
@@ -110,6 +128,8 @@ class Step:
     echo: dict[str, Any] | None = None
     cache_write_tokens: int | None = None
     duration_s: float | None = field(default=None, compare=False, repr=False)  # equal steps take different times
+    aside: Aside | None = None
+    told: str | None = None
 
     @property
     def is_withheld(self) -> bool:
@@ -138,6 +158,13 @@ class EpisodeProgress:
     tokens: int
     last_command: str | None
 
+    @classmethod
+    def of(cls, problem_id: str, index: int, steps: Sequence[Step]) -> EpisodeProgress:
+        """The progress of an episode with these steps."""
+        tokens = sum(step.n_tokens or 0 for step in steps)
+        command = next((step.last_command for step in reversed(steps) if step.calls), None)
+        return cls(problem_id, index, len(steps), tokens, command)
+
 
 @dataclass(frozen=True, slots=True)
 class Episode:
@@ -148,6 +175,8 @@ class Episode:
         ending: ``None`` if a failure of the server or the sandbox interrupted the episode.
         left_out: lines for the verdict, which name the changed files that do not count, and say why.
         keeps_echo: whether the steps still have their `Step.echo`.
+        tools: the tools that an agent program has offered, in the form of OpenAI's chat API; ``None`` in our own loop.
+        last_words: how an agent program ended and what it printed, if it crashed or hung.
     """
 
     format: AgentFormat
@@ -157,6 +186,8 @@ class Episode:
     ending: Ending | None = None
     left_out: tuple[str, ...] = ()
     keeps_echo: bool = False
+    tools: list[dict[str, Any]] | None = None
+    last_words: str | None = None
 
     @property
     def can_continue(self) -> bool:

@@ -13,6 +13,7 @@ import itertools
 import json
 import os
 import re
+import tomllib
 import zlib
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -25,7 +26,7 @@ from halo_forge._util.json_errors import json_fault, trailing_comma
 from halo_forge._util.records import Item as Item
 from halo_forge._util.records import Record as Record  # re-exported, because every reader needs these too
 from halo_forge._util.records import Source as Source
-from halo_forge.errors import closest, json_type, quote_path
+from halo_forge.errors import UserError, closest, json_type, quote_path
 
 GZIP_MAGIC = b"\x1f\x8b"
 UTF_16_MARKS = (b"\xff\xfe", b"\xfe\xff")
@@ -233,6 +234,17 @@ def read_text(stream: ByteStream, source: Source) -> str:
     if len(raw) > MAX_LINE_BYTES:
         raise source.bad(f"longer than {MAX_LINE_BYTES // 1024**2} MB; name another file")
     return _decode(raw, source, None)
+
+
+def read_toml(path: str, manual: str) -> dict[str, Any]:
+    """The content of a user's TOML file. The page `manual` has an example of it."""
+    source = Source(path, UserError)
+    with open_file(path, source, wanted="a TOML file") as stream:
+        text = read_text(stream, source).removeprefix("\ufeff")
+    try:
+        return tomllib.loads(text)
+    except (tomllib.TOMLDecodeError, RecursionError) as error:
+        raise source.bad(f"not TOML: {error}; {manual} has an example") from None
 
 
 def _list_items(first_line: bytes, stream: ByteStream, source: Source) -> Iterator[Item]:

@@ -23,6 +23,12 @@ def engines() -> list[str]:
     return [AUTO, *engine_names()]
 
 
+def agent_programs() -> list[str]:
+    from halo_forge.solvers.program.definition import shipped_programs
+
+    return shipped_programs()
+
+
 def protocols() -> list[str]:
     from halo_forge.protocols import PROTOCOLS
 

@@ -267,6 +267,15 @@ class AgentOptions(Options):
     agent_config: Annotated[
         str | None, path_option(metavar="FILE", help="Take prompts and limits from a YAML file of mini-swe-agent.")
     ] = None
+    agent_program: Annotated[
+        str | None,
+        path_option(
+            metavar="NAME|FILE",
+            help="Let the model work in this program: claude-code, codex, opencode, pi, qwen-code, mini-swe-agent, "
+            "or one that a TOML file defines.",
+            autocompletion=completion.agent_programs,
+        ),
+    ] = None
     max_steps: Annotated[
         int | None,
         Option(

@@ -7,14 +7,13 @@ both.
 from __future__ import annotations
 
 import os
-import tomllib
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.files import Source, open_file, read_text, stem
+from halo_forge._util.files import read_toml, stem
 from halo_forge.errors import UserError, did_you_mean, quote, quote_path
 from halo_forge.models.built_in import MODELS
 from halo_forge.problems import problem_set_names
@@ -22,9 +21,10 @@ from halo_forge.problems.benchmarks import BENCHMARKS
 from halo_forge.runs.fields import SCRIPTED, typed_path
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.spec import RunSpec, ScoreSettings
+from halo_forge.solvers.program.definition import shipped_programs
 
 _KEYS = frozenset(RunSpec.model_fields) - {"samples_file"}
-_FILES = ("model", "prompts", "only", "few_shot", "python", "agent_config")
+_FILES = ("model", "prompts", "only", "few_shot", "python", "agent_config", "agent_program")
 _COMMAND_LINE_ONLY = ("fresh", "rejudge")  # in a file they would discard the progress whenever the run is resumed
 _OF_THE_SUITE = frozenset({"output", "html"})
 _PRICES = ("price_in", "price_out", "price_cached", "price_cache_write")
@@ -134,7 +134,7 @@ def read_suite(source: str | os.PathLike[str] | Mapping[str, Any]) -> Suite:
         origin, folder, content = "suite", "", dict(source)
     else:
         path = str(typed_path(source))
-        origin, folder, content = quote_path(path), os.path.dirname(path), _read_toml(path)
+        origin, folder, content = quote_path(path), os.path.dirname(path), read_toml(path, "docs/reference/suites.md")
     with within(origin):
         tables = content.pop("models", ()), content.pop("benchmarks", ())
         shared = _settings(content, _KEYS, folder, "models", "benchmarks")
@@ -146,16 +146,6 @@ def read_suite(source: str | os.PathLike[str] | Mapping[str, Any]) -> Suite:
             models |= _single(shared, models, "models", "model")
             benchmarks |= _single(shared, benchmarks, "benchmarks", "prompts")
     return Suite(origin, shared, models, benchmarks)
-
-
-def _read_toml(path: str) -> dict[str, Any]:
-    source = Source(path, UserError)
-    with open_file(path, source, wanted="a TOML file") as stream:
-        text = read_text(stream, source).removeprefix("\ufeff")
-    try:
-        return tomllib.loads(text)
-    except (tomllib.TOMLDecodeError, RecursionError) as error:
-        raise source.bad(f"not TOML: {error}; docs/reference/suites.md has an example") from None
 
 
 def _settings(table: Mapping[str, Any], allowed: frozenset[str], folder: str, *others: str) -> dict[str, Any]:
@@ -179,8 +169,10 @@ def _settings(table: Mapping[str, Any], allowed: frozenset[str], folder: str, *o
 
 
 def _path_in_folder(value: object, folder: str) -> object:
-    """`value` as a path in `folder` if that file exists, else unchanged. Built-in model and set names win."""
-    if not (folder and value and isinstance(value, str)) or value in (*MODELS, *BENCHMARKS, *problem_set_names()):
+    """`value` as a path in `folder` if that file exists, else unchanged. Built-in names win."""
+    if not (folder and value and isinstance(value, str)):
+        return value
+    if value in (*MODELS, *BENCHMARKS, *problem_set_names(), *shipped_programs()):
         return value
     prefix = SCRIPTED if value.startswith(SCRIPTED) else ""
     path = os.path.join(folder, value.removeprefix(prefix))
@@ -201,7 +193,7 @@ def _entries(given: object, title: str, key: str, allowed: frozenset[str], folde
             entry = _settings(table, allowed, folder, "name")
             if key not in entry:
                 raise UserError(f'{key} is missing; add {key} = "…"')
-            name = _name_of(entry, key) if named is None else str(named)
+            name = _default_name(entry, key) if named is None else str(named)
             if safe_name(name).casefold() in (safe_name(other).casefold() for other in entries):
                 raise UserError(f'an earlier one is called {quote(name)} too; add name = "…"')
             entries[name] = entry
@@ -214,6 +206,12 @@ def _single(shared: dict[str, Any], entries: Mapping[str, object], title: str, k
     if entries:
         raise UserError(f"there are both {key} and {title}; make it one of the {title}")
     return {_name_of(shared, key): {key: shared.pop(key)}}
+
+
+def _default_name(entry: Mapping[str, Any], key: str) -> str:
+    """Rows may have the same model in different agent programs, so an entry's own program is a part of its name."""
+    name, program = _name_of(entry, key), entry.get("agent_program")
+    return f"{name} in {Path(program).stem}" if isinstance(program, str) and "model_name" not in entry else name
 
 
 def _name_of(entry: Mapping[str, Any], key: str) -> str:

@@ -12,12 +12,12 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from halo_forge.episode import AgentFormat, Episode
+from halo_forge.episode import Episode
 from halo_forge.exporting.samples import Answer
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems.projects.prompt import code_block
 from halo_forge.raft.examples import split_thinking
-from halo_forge.solvers.conversation import BASH, conversation
+from halo_forge.solvers.conversation import conversation, tools_of
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.types import JSONObject, Problem, SampleForm
 
@@ -66,13 +66,13 @@ def _sft(answers: Sequence[Answer], _dropped: Counter[str], *, has_repairs: bool
             context = [one | {"weight": 0} if one["role"] == "assistant" else one for one in prompt]
             columns = {"messages": [*context, *completion], "prompt": prompt, "completion": completion}
         if has_tools:
-            columns["tools"] = [BASH.as_dict()] if episode is not None and episode.format is AgentFormat.TOOLS else []
+            columns["tools"] = [] if episode is None else tools_of(episode)
         yield _row(columns, answer)
 
 
 def _of_episode(episode: Episode) -> tuple[list[JSONObject], list[JSONObject]]:
     """An episode's task, and the rest of its conversation. Replies without a usable call are left out."""
-    steps = tuple(step for step in episode.steps if step.format_error is None)
+    steps = tuple(step for step in episode.steps if step.format_error is None and step.aside is None)
     system, task, *rest = (one.as_dict(encode_arguments=False) for one in conversation(replace(episode, steps=steps)))
     for step, reply in zip(steps, (message for message in rest if message["role"] == "assistant"), strict=True):
         if step.reasoning:

@@ -7,6 +7,7 @@ requested sample.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal
@@ -16,6 +17,12 @@ from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, Sam
 
 SEED_SPACE = 2**31  # within the range of seeds that every engine accepts
 Role = Literal["system", "user", "assistant", "tool"]
+_SURROGATE = re.compile("[\ud800-\udfff]")
+
+
+def encodable(value: Any) -> Any:
+    """A JSON value without lone surrogates, which JSON allows, and no request or shell takes."""
+    return json.loads(_SURROGATE.sub("\ufffd", json.dumps(value, ensure_ascii=False)))
 
 
 @dataclass(frozen=True, slots=True)

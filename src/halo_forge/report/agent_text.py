@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from halo_forge.episode import Ending
+from halo_forge.episode import Aside, Ending
 from halo_forge.errors import pluralise
 from halo_forge.result import Result
 
@@ -16,7 +16,10 @@ ENDING_MEANINGS = {
     Ending.COST_LIMIT.value: "it reached the cost limit",
     Ending.FILTERED.value: "the server's content filter stopped it",
     Ending.REFUSED.value: "the server kept refusing the conversation",
+    Ending.CRASHED.value: "the agent program ended before the model had",
+    Ending.HUNG.value: "the agent program stopped sending requests",
 }
+ASIDE_TITLES = {Aside.SIDE: "side conversation", Aside.SUMMARY: "summary"}
 
 
 def is_agent(result: Result) -> bool:
@@ -25,10 +28,12 @@ def is_agent(result: Result) -> bool:
 
 
 def effort_lines(result: Result) -> Iterator[str]:
-    """What the episodes of a result took, one line for steps and one for tokens; nothing without an agent."""
+    """A line each for a result's agent program, its steps and its tokens; nothing without an agent."""
     agent, tokens = result.agent, result.tokens
     if agent is None:
         return
+    if (program := result.setting("sampling", "agent", "program")) is not None:
+        yield f"agent program: {program} {result.setting('sampling', 'agent', 'program_version') or ''}".rstrip()
     errors = pluralise(agent.format_errors, "format error")
     yield (
         f"steps: a median of {agent.median_steps:g} per episode, at most {agent.max_steps}; "

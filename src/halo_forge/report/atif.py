@@ -10,11 +10,11 @@ from pathlib import Path
 
 from halo_forge import __version__
 from halo_forge._util.privacy import without_home
-from halo_forge.episode import AgentFormat, Step
+from halo_forge.episode import Step
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.report.agent_text import is_agent
 from halo_forge.result import Result
-from halo_forge.solvers.conversation import BASH
+from halo_forge.solvers.conversation import tools_of
 from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
 from halo_forge.types import JSONObject, Prices
 
@@ -43,14 +43,23 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
     sample, verdict, episode, cost = judged.sample, judged.verdict, judged.sample.episode, result.cost
     assert episode is not None
     prices = None if cost is None else cost.prices
-    steps = [{"source": "system", "message": episode.system}, {"source": "user", "message": episode.task}]
-    steps += [_agent_step(step, number, prices) for number, step in enumerate(episode.steps, 1)]
+    steps: list[JSONObject] = [
+        {"source": "system", "message": episode.system},
+        {"source": "user", "message": episode.task},
+    ]
+    for number, step in enumerate(episode.steps, 1):
+        mark = {} if step.aside is None else {"extra": {"aside": step.aside}}
+        if step.told is not None:
+            steps.append({"source": "user", "message": step.told, **mark})
+        steps.append(_agent_step(step, number, prices) | mark)
+    settings = result.setting("sampling", "agent") or {}
+    version = settings.get("program_version") if "program" in settings else result.setting("halo_forge") or __version__
     agent = _known(
-        name="halo-forge",
-        version=result.setting("halo_forge") or __version__,
+        name=settings.get("program", "halo-forge"),
+        version=version or "unknown",
         model_name=result.model,
-        tool_definitions=[BASH.as_dict()] if episode.format is AgentFormat.TOOLS else None,
-        extra=result.setting("sampling", "agent"),
+        tool_definitions=tools_of(episode) or None,
+        extra=settings or None,
     )
     document: JSONObject = {
         "schema_version": "ATIF-v1.8",
@@ -72,7 +81,8 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
             "outcome": verdict.outcome,
             "reward": verdict.score,
             "patch": sample.text,
-            **_known(refusal=sample.refusal, unfinished_run=result.unfinished and str(result.unfinished)),
+            **_known(refusal=sample.refusal, last_words=episode.last_words),
+            **_known(unfinished_run=result.unfinished and str(result.unfinished)),
         },
     }
     public = without_home(document)

@@ -9,6 +9,7 @@ from rich.text import Text
 
 from halo_forge.episode import Call, EpisodeProgress, Step
 from halo_forge.errors import pluralise
+from halo_forge.report.agent_text import ASIDE_TITLES
 from halo_forge.report.escaping import printable
 from halo_forge.report.fact_text import FACT_WORDS
 from halo_forge.report.numbers import format_count
@@ -114,6 +115,8 @@ class ProblemView:
     def _sample(self, sample: Sample) -> Iterator[Text]:
         if sample.episode is not None:
             yield from self._steps(sample.episode.steps, "no output is stored")
+            if sample.episode.last_words is not None:
+                yield from self._section("the agent program's last words", sample.episode.last_words)
             yield from self._section("changes", sample.text or "(none)")
         else:
             if sample.reasoning:
@@ -124,10 +127,13 @@ class ProblemView:
 
     def _steps(self, steps: Sequence[Step], without_output: str) -> Iterator[Text]:
         for number, step in enumerate(steps, 1):
-            facts = [] if step.n_tokens is None else [pluralise(step.n_tokens, "token")]
+            facts = [] if step.aside is None else [ASIDE_TITLES[step.aside]]
+            facts += [] if step.n_tokens is None else [pluralise(step.n_tokens, "token")]
             facts += [] if step.duration_s is None else [format_seconds(step.duration_s)]
             facts += ["cut at the token limit"] if step.is_cut else []
             yield Text.assemble((f"\nstep {number}", "bold"), (f"  {', '.join(facts)}", "dim"))
+            if step.told:
+                yield _indented(f"the program's message: {self._shortened(step.told)}", "dim")
             if step.reasoning:
                 yield _indented(f"thinking: {self._shortened(step.reasoning)}", "dim italic")
             if step.text.strip():
@@ -138,7 +144,8 @@ class ProblemView:
                 yield from self._call(call, without_output)
 
     def _call(self, call: Call, without_output: str) -> Iterator[Text]:
-        yield _indented(f"$ {self._shortened(call.shown)}", "cyan")
+        prompt = "$ " if call.is_command else ""
+        yield _indented(f"{prompt}{self._shortened(call.shown)}", "cyan")
         if call.output is not None:
             yield _indented(self._shortened(call.output), depth=2)
         else:  # only a command that submits has an exit status and no output

@@ -307,11 +307,13 @@ def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
-    """Warn of episodes that failed after a limit had ended them, which another setting may change."""
+    """Warn of episodes that failed after a limit or their program had ended them, which another setting may change."""
     if (agent := run.result.agent) is None:
         return
     is_text = run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT
     of_format = f"try --agent-format {AgentFormat.TOOLS if is_text else AgentFormat.TEXT}"
+    if run.result.setting("sampling", "agent", "program") is not None:
+        of_format = "check the chat template, or the server's parser of tool calls"
     if 2 * agent.cut_replies > agent.format_errors:
         of_format = f"{pluralise(agent.cut_replies, 'reply', 'replies')} reached the token limit, so raise --max-tokens"
     for ending, how, advice in (
@@ -319,6 +321,8 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
         (Ending.CONTEXT_FULL, "with a full context", "give the model a longer one, if it has one"),
         (Ending.FORMAT_ERRORS, "after repeated format errors", of_format),
         (Ending.COST_LIMIT, "at the cost limit", "raise cost_limit in the file of --agent-config"),
+        (Ending.CRASHED, "with a crash of the agent program", "'benchmark report --show ID' has its last words"),
+        (Ending.HUNG, "with a hung agent program", "a command of the model may never have ended"),
     ):
         count = agent.endings.get(ending.value)
         if count is not None and (failed := count.episodes - count.passed):

@@ -1,4 +1,4 @@
-"""Builds the solver of a run with ``--agent`` from the run's settings. No episode is played here."""
+"""Builds the solver of a run with ``--agent`` or ``--agent-program`` from its settings. No episode is played here."""
 
 from __future__ import annotations
 
@@ -9,9 +9,27 @@ from halo_forge.episode import AgentFormat
 from halo_forge.errors import UserError
 from halo_forge.events import Listener, Note
 from halo_forge.runs.spec import RunSpec
-from halo_forge.solvers.agent.config import AgentConfig, own_config
+from halo_forge.solvers.agent.config import DEFAULT_MAX_STEPS, AgentConfig, own_config
 from halo_forge.solvers.agent.solver import AgentSolver
-from halo_forge.solvers.base import AgentSettings
+from halo_forge.solvers.base import AgentSettings, Solver
+
+
+def program_solver(spec: RunSpec, listener: Listener) -> Solver | None:
+    """An agent program; ``None`` if the run does not ask for one."""
+    if spec.agent_program is None:
+        return None
+    from halo_forge.solvers.program.definition import read_program
+    from halo_forge.solvers.program.installation import find_installation
+    from halo_forge.solvers.program.solver import ProgramSolver
+
+    program = read_program(str(spec.agent_program))
+    with_tests = [name for name in (spec.prompts, spec.output or "results") if isinstance(name, str)]
+    installation = find_installation(program, with_tests)
+    max_steps = DEFAULT_MAX_STEPS if spec.max_steps is None else spec.max_steps
+    limits = AgentSettings(
+        AgentFormat.TOOLS, max_steps, program.digest, program=program.name, program_version=installation.version
+    )
+    return ProgramSolver(program, installation, limits)
 
 
 def agent_solver(spec: RunSpec, listener: Listener) -> AgentSolver | None:

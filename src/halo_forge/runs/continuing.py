@@ -47,6 +47,8 @@ def check_continuable(files: RunFiles, stored: JSONObject, requested: JSONObject
     """Raise `StoreError` unless continuing gives what a run with the higher limit from the start would give."""
     advice = f"keep --max-steps {step_limit(stored)}, or start a new run with another --output"
     start = f"{quote_path(str(files.result))} cannot continue at --max-steps {step_limit(requested)}"
+    if "program" in stored["sampling"]["agent"]:
+        raise StoreError(f"{start}: an agent program can't continue an episode; {advice}")
     if stored.get(NAMES_LIMIT) or requested.get(NAMES_LIMIT):
         raise StoreError(f"{start}: its prompts name the step limit, so the model has planned for that one; {advice}")
     at_limit = stored_samples(files, ended_at_limit)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import json
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import asdict, replace
 from functools import partial
@@ -69,6 +69,7 @@ class FromModel:
     _size: int | None = None
     _gguf_file: Path | None = None
     _is_open = False
+    _warnings: Sequence[str] = ()  # of the solver's checks
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
@@ -150,7 +151,7 @@ class FromModel:
             return
         wanted = self._stored_settings({**self.settings(), **judging_settings}, judging)
         check_resumable(self.output, wanted, self._spec, judging.problems)
-        self._solver.check(self._engine, partial(_workspaces, judging))
+        self._warnings = self._solver.check(self._engine, partial(_workspaces, judging))
 
     def workload(self, problems: ProblemSet) -> Workload:
         """The samples that are asked of `problems`, which are this run's as they are judged."""
@@ -177,7 +178,8 @@ class FromModel:
         else:
             engine = EnginePlan(self._model.engine if isinstance(self._model, ModelSource) else "function")
         workload = self.workload(problems)
-        return with_typical(workload.plan(f"{self._name} on {problems.name}", self.output, engine, stored), workload)
+        plan = workload.plan(f"{self._name} on {problems.name}", self.output, engine, stored)
+        return with_typical(replace(plan, warnings=(*plan.warnings, *self._warnings)), workload)
 
     def _to_reopen(self, files: RunFiles) -> Iterator[SampleKey]:
         """The stored samples that opening the run will take out of it."""
@@ -188,13 +190,18 @@ class FromModel:
 
     @property
     def _name(self) -> str:
-        """The model's name in results.
+        """The model's name in results, with its agent program.
 
         `settings` keeps a server's own name for the model, because nothing else identifies it.
         """
+        if self._spec.model_name:
+            return self._spec.model_name
         if self._is_open:
-            return self._spec.model_name or self._engine.info.name
-        return self._spec.model_name or (self._model.name if isinstance(self._model, ModelSource) else "function")
+            name = self._engine.info.name
+        else:
+            name = self._model.name if isinstance(self._model, ModelSource) else "function"
+        agent = self._solver.agent
+        return name if agent is None or agent.program is None else f"{name} in {agent.program}"
 
     @property
     def _info(self) -> ModelInfo:

@@ -53,8 +53,9 @@ _PRICE = allowed(lambda price: 0 <= price < math.inf, "give US dollars for a mil
 _SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
 _AS_STYLE = AfterValidator(lambda name: PromptStyle(name))  # from Python 3.12, pydantic can't call an enum itself
 StyleName = Annotated[PromptStyle | Literal["auto", "chat", "completion"], _AS_STYLE]
-AGENT_SETTINGS = ("agent_format", "agent_config", "max_steps")
+AGENT_SETTINGS = ("agent_format", "agent_config", "agent_program", "max_steps")
 _NOT_FOR_AGENTS = ("tries", "protocol", "few_shot", "stop")
+_NOT_FOR_PROGRAMS = ("agent_format", "agent_config", "system_prompt")
 _NOT_PLAIN = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
 
 
@@ -184,6 +185,7 @@ class RunSettings(ScoreSettings):
     agent: bool | None = None
     agent_format: Literal["tools", "text"] | None = None
     agent_config: PathName | None = None
+    agent_program: PathName | None = None
     max_steps: Annotated[int | None, at_least(1)] = None
 
     @model_validator(mode="after")
@@ -241,6 +243,8 @@ class RunSettings(ScoreSettings):
             raise UserError(f"{option(name)} is for an agent; leave it or --no-agent out")
         if self.is_agent and (name := next((name for name in _NOT_FOR_AGENTS if name in given), None)):
             raise UserError(f"{option(name)} is for single answers, not for an agent; leave it out, or add --no-agent")
+        if self.agent_program is not None and (name := next((one for one in _NOT_FOR_PROGRAMS if one in given), None)):
+            raise UserError(f"an agent program has its own prompts and tools; leave {option(name)} out")
         if self.is_agent and self.prompt_style is PromptStyle.COMPLETION:
             raise UserError("an agent needs a chat; leave --prompt-style completion out")
         return self
@@ -351,5 +355,6 @@ class RunSpec(RunSettings):
     @property
     def inputs(self) -> list[str]:
         """The files that the run may read."""
-        named = (self.prompts, self.only, self.few_shot, self.agent_config, self.model, self.samples_file)
+        of_agent = (self.agent_config, self.agent_program)
+        named = (self.prompts, self.only, self.few_shot, *of_agent, self.model, self.samples_file)
         return [name for name in named if isinstance(name, str)]

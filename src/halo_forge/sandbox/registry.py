@@ -214,7 +214,8 @@ class FairSandbox:
         inner = self._inner.open_session(volume)
 
         def run(command: Command, gauge: Gauge) -> Execution:
-            with self._lock.shared():
+            # A command without a time limit would keep a repeated run waiting for hours, and all others behind it.
+            with self._lock.shared() if gauge.until is None else contextlib.nullcontext():
                 return inner.run(replace(command, niceness=self._niceness), gauge)
 
         return replace(inner, run=run)

@@ -15,7 +15,7 @@ import os
 import select
 import threading
 import time
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.sandbox import proc
@@ -26,6 +26,7 @@ from halo_forge.sandbox.zygote.job import ForkedProcess
 from halo_forge.types import Execution, KilledBy
 
 _MEASURE_EVERY_S = 0.05
+_MEASURE_UNLIMITED_EVERY_S = 0.25  # such trees live for hours, and many side by side
 _MAX_STARVED = 30.0  # times the wall limit; enough to use all CPU time at the lowest priority, a 70th of a CPU
 
 
@@ -34,9 +35,11 @@ class Gauge:
 
     Attributes:
         has_too_many_files: whether the tree's files exceeded their limit when `kernel_mb` was last called.
+        until: for a tree without limits on time, whether to end it now. Such a tree is measured less often.
     """
 
     has_too_many_files = False
+    until: Callable[[], bool] | None = None
 
     def memory_mb(self, pids: Collection[int]) -> float:
         """The memory that these processes use; see `proc.memory_mb`."""
@@ -158,7 +161,8 @@ class _Supervisor:
 
     def loop(self, cancel: threading.Event | None) -> None:
         """Read the output and check the limits, until the process has ended or a limit is reached."""
-        measure_at = self.started + _MEASURE_EVERY_S
+        interval_s = _MEASURE_EVERY_S if self.gauge.until is None else _MEASURE_UNLIMITED_EVERY_S
+        measure_at = self.started + interval_s
         while self.killed_by is None:
             if cancel is not None and cancel.is_set():
                 raise Cancelled("stopped")
@@ -170,7 +174,7 @@ class _Supervisor:
                 return
             if now >= measure_at and self.killed_by is None:
                 self._measure(now - self.started)
-                measure_at = time.monotonic() + _MEASURE_EVERY_S  # on a busy machine measuring can take longer
+                measure_at = time.monotonic() + interval_s  # on a busy machine measuring can take longer
 
     def _transfer(self, ready: set[int]) -> None:
         for stream in self.outputs:
@@ -208,8 +212,13 @@ class _Supervisor:
             self.killed_by = KilledBy.FILES
         elif usage.cpu_s > self.limits.cpu_s:
             self.killed_by = KilledBy.CPU
-        elif wall_s > self.limits.wall_s and is_late(wall_s, self.waits.longest_s, self.limits.wall_s):
+        elif self._is_time_over(wall_s):
             self.killed_by = KilledBy.WALL
+
+    def _is_time_over(self, wall_s: float) -> bool:
+        if self.gauge.until is not None:
+            return self.gauge.until()
+        return wall_s > self.limits.wall_s and is_late(wall_s, self.waits.longest_s, self.limits.wall_s)
 
     def _usage(self) -> proc.TreeUsage:
         measured = self.process.measured

@@ -24,9 +24,11 @@ class AgentSettings:
 
     Attributes:
         max_steps: the most replies of the model in one episode; ``None`` for no limit.
-        prompts: identifies the prompts and the rules of the loop: ``halo-forge 1``, or a configuration's hash.
+        prompts: identifies the prompts and the rules of the loop: ``halo-forge 1``, or the hash of a configuration or
+            of a program's file.
         max_cost: the US dollars, at `prices`, after which an episode ends.
         names_limit: whether the prompts tell the model `max_steps`.
+        program, program_version: of the agent program, if the loop is not halo-forge's own.
     """
 
     format: AgentFormat
@@ -35,11 +37,15 @@ class AgentSettings:
     max_cost: float | None = None
     prices: Prices | None = None
     names_limit: bool = False
+    program: str | None = None
+    program_version: str | None = None
 
     def identity(self) -> JSONObject:
         """The settings as a run stores them."""
         stored = asdict(self)
         del stored["names_limit"]  # follows from the other settings
+        if self.program is None:
+            del stored["program"], stored["program_version"]
         if self.prices is not None and self.prices.cache_write is None:
             del stored["prices"]["cache_write"]  # earlier releases do not have this price
         return stored
@@ -83,8 +89,8 @@ class Solver(Protocol):
     def sampling(self, settings: SamplingSettings) -> SamplingSettings:
         """The run's settings, with what the engine has to know before it is opened."""
 
-    def check(self, model: Engine | Sampler, workspaces: Callable[[], Workspaces]) -> None:
-        """Make those checks of `open` that generate nothing, for a dry run."""
+    def check(self, model: Engine | Sampler, workspaces: Callable[[], Workspaces]) -> list[str]:
+        """Make those checks of `open` that generate nothing, for a dry run. Returns warnings for the plan."""
 
     def open(self, model: Engine | Sampler, session: Session) -> AbstractContextManager[Sampler]:
         """The source of samples. Raises `UserError` if the model or the machine does not suit this solver."""

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from halo_forge.episode import TOOL_DESCRIPTION, TOOL_NAME, TOOL_PARAMETERS, AgentFormat, Episode, Step
 from halo_forge.models.messages import Message, Tool, ToolCall
+from halo_forge.types import JSONObject
 
 BASH = Tool(TOOL_NAME, TOOL_DESCRIPTION, TOOL_PARAMETERS)
 """The only tool of halo-forge's own loop."""
@@ -15,15 +16,25 @@ _NO_TEXT = "(no answer)"  # servers reject an empty message
 
 
 def conversation(episode: Episode, *, with_echo: bool = False) -> tuple[Message, ...]:
-    """The messages of an episode. A broken call is never among them as a call, and no two calls have the same id.
+    """The messages of an episode's main conversation. A broken call is never among them as a call, and ids are unique.
 
     Args:
         with_echo: whether the messages have what the server wants back, which is of no use to other readers.
     """
     messages = [Message("system", episode.system), Message("user", episode.task)]
-    for step in _with_unique_ids(episode.steps):
-        messages += _messages_of(step if with_echo else without_echo(step), episode.format)
+    for step in _with_unique_ids(step for step in episode.steps if step.aside is None):
+        if step.told is not None:
+            messages.append(Message("user", step.told))
+        if episode.tools is None or step.format_error is None:  # a program never learns of a broken call
+            messages += _messages_of(step if with_echo else without_echo(step), episode.format)
     return tuple(messages)
+
+
+def tools_of(episode: Episode) -> list[JSONObject]:
+    """The tools of an episode's main conversation, in the form of OpenAI's chat API."""
+    if episode.tools is not None:
+        return episode.tools
+    return [BASH.as_dict()] if episode.format is AgentFormat.TOOLS else []
 
 
 def without_echo(step: Step) -> Step:

@@ -34,8 +34,9 @@ class SingleTurnSolver:
     def sampling(self, settings: SamplingSettings) -> SamplingSettings:
         return settings
 
-    def check(self, model: Engine | Sampler, workspaces: object) -> None:
-        """Do nothing: every model can give single answers."""
+    def check(self, model: Engine | Sampler, workspaces: object) -> list[str]:
+        """Every model can give single answers."""
+        return []
 
     def open(self, model: Engine | Sampler, session: Session) -> AbstractContextManager[Sampler]:
         return nullcontext(_as_sampler(model))

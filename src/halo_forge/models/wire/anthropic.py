@@ -48,13 +48,13 @@ def _blocks(message: Message) -> Iterator[JSONObject]:
     for block in (message.echo or {}).get(BLOCKS) or [{"type": "text", "text": message.content}]:
         if block.get("type") == "tool_use":
             if (call := next(calls, None)) is not None:
-                yield _call_block(call)
+                yield call_block(call)
         elif block.get("type") != "text" or str(block.get("text", "")).strip():  # a blank text is refused
             yield block
-    yield from map(_call_block, calls)
+    yield from map(call_block, calls)
 
 
-def _call_block(call: ToolCall) -> JSONObject:
+def call_block(call: ToolCall) -> JSONObject:
     return {"type": "tool_use", "id": call.id, "name": call.name, "input": dict(call.arguments)}
 
 

@@ -45,13 +45,13 @@ def _items(message: Message) -> Iterator[JSONObject]:
             if item.get("type") != "function_call":
                 yield item
             elif (call := next(calls, None)) is not None:
-                yield {**item, **_call_item(call)}
+                yield {**item, **call_item(call)}
     else:
         if message.content or not message.tool_calls:
             typed = {"type": "message"} if message.role == "assistant" else {}  # llama-server insists on that
             yield {**typed, "role": message.role, "content": message.content}
-        yield from map(_call_item, message.tool_calls)
+        yield from map(call_item, message.tool_calls)
 
 
-def _call_item(call: ToolCall) -> JSONObject:
+def call_item(call: ToolCall) -> JSONObject:
     return {"type": "function_call", "call_id": call.id, "name": call.name, "arguments": call.encoded_arguments}

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 
 from halo_forge.comparison import Row
-from halo_forge.episode import AgentFormat, Ending, Step
-from halo_forge.report.agent_text import ENDING_MEANINGS
+from halo_forge.episode import AgentFormat, Call, Ending, Step
+from halo_forge.report.agent_text import ASIDE_TITLES, ENDING_MEANINGS
 from halo_forge.report.caveat_text import ending_of
 from halo_forge.report.comparison_text import UNKNOWN, Cell
 from halo_forge.report.fact_text import FACT_WORDS
@@ -112,7 +113,7 @@ def episode_fields(sample: Sample, outline: EpisodeOutline | None) -> JSONObject
         "task": episode.task,
         "steps": [_step_fields(step, episode.format) for step in episode.steps],
         "firstSteps": dict(outline.first_steps),
-        "refusal": sample.refusal,
+        "refusal": sample.refusal or episode.last_words,
     }
 
 
@@ -125,10 +126,29 @@ def _step_fields(step: Step, form: AgentFormat) -> JSONObject:
     return {
         "text": text,
         "reasoning": step.reasoning,
-        "calls": [{"command": call.shown, "output": call.output, "exitCode": call.exit_code} for call in step.calls],
+        "calls": [_call_fields(call) for call in step.calls],
         "formatError": step.format_error,
         "seconds": step.duration_s,
         "tokensIn": step.prompt_tokens,
         "tokensOut": step.n_tokens,
         "isCut": step.is_cut,
+        **({} if step.aside is None else {"aside": ASIDE_TITLES[step.aside]}),
+        **({} if step.told is None else {"told": step.told}),
     }
+
+
+def _call_fields(call: Call) -> JSONObject:
+    fields = {"command": call.shown, "output": call.output, "exitCode": call.exit_code}
+    if call.tool is None:
+        return fields
+    command = call.command if call.is_command else _argument_lines(call)
+    return {**fields, "command": command, "tool": call.tool, "isCommand": call.is_command}
+
+
+def _argument_lines(call: Call) -> str:
+    """A call's arguments without JSON's escapes, which would make the text of a file unreadable."""
+    lines = []
+    for name, value in call.tool_arguments.items():
+        text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+        lines.append(f"{name}:\n{text}" if "\n" in text else f"{name}: {text}")
+    return "\n".join(lines)

@@ -9,8 +9,10 @@ from __future__ import annotations
 import errno
 import os
 import shutil
+import socket
 import stat
 from collections.abc import Collection, Iterator
+from contextlib import ExitStack
 from pathlib import Path, PurePosixPath
 
 from halo_forge.sandbox.base import WORKDIR, Volume
@@ -75,6 +77,23 @@ class Files:
         self._make_parents(real, path)
         real.symlink_to(target)
         self._give_away(real)
+
+    def listen(self, path: str) -> socket.socket:
+        """Create a Unix socket, and listen on it."""
+        real = self._resolve(path)
+        self._make_parents(real, path)
+        with ExitStack() as on_failure:
+            listener = on_failure.enter_context(socket.socket(socket.AF_UNIX))
+            directory = os.open(real.parent, os.O_PATH)
+            try:
+                listener.bind(f"/proc/self/fd/{directory}/{real.name}")  # an address has at most 107 bytes
+            finally:
+                os.close(directory)
+            real.chmod(0o600)
+            self._give_away(real)
+            listener.listen()
+            on_failure.pop_all()
+        return listener
 
     def copy_tree(self, source: Path) -> None:
         """Copy a host directory into the empty tree. Links are copied as links; FIFOs and devices are left out."""

@@ -5,8 +5,9 @@ from __future__ import annotations
 import contextlib
 import os
 import shlex
+import socket
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Self
@@ -39,6 +40,8 @@ _MAX_ARGUMENT_BYTES = 100_000  # the kernel refuses an argument of 128 KiB
 _RUN_PAYLOAD = 'eval "set --; $(/bin/cat <&"$1")"'
 _CANNOT_EXECUTE = 126  # as in a shell
 _FILE_TOO_LARGE = 153  # a shell's exit status after SIGXFSZ
+_YEAR_S = 365 * 24 * 3600
+_PROGRAM_OUTPUT_BYTES = 64 * 1024 * 1024
 
 
 class Workspace:
@@ -193,27 +196,52 @@ class Workspace:
             return _refused(b"bash: a command cannot contain a NUL byte\n", merge_stderr)
         variables = {name: self._paths.to_real(value) for name, value in (self._env | arguments.variables(env)).items()}
         argv, payload = _bash(self._paths.to_real(command), cwd and self._paths.to_real(cwd))
+        limits = replace(self._limits, wall_limit_s=timeout_s, cpu_s=cpu_s, output_bytes=output_bytes)
+        job = Command(
+            argv,
+            limits,
+            stdin=_encoded(stdin),
+            payload=payload,
+            read_only=self._read_only,
+            hidden=self._hidden,
+            env=variables,
+            merge_stderr=merge_stderr,
+        )
+        return self._execute(job)
+
+    def run_until(
+        self, command: str, until: Callable[[], bool], *, read_only: Sequence[Path], memory_mb: int, processes: int
+    ) -> Execution:
+        """Run a program that runs commands itself. It has no limit on time, and its stderr goes to stdout.
+
+        Args:
+            until: is called several times a second. Once it is true, the command is killed as if its time were over.
+            read_only, memory_mb, processes: what the program gets in addition to those of the workspace.
+        """
+        arguments.tree_path(self.path, read_only)
+        limits = replace(
+            self._limits,
+            cpu_s=_YEAR_S,
+            output_bytes=_PROGRAM_OUTPUT_BYTES,
+            memory_mb=self._limits.memory_mb + memory_mb,
+            processes=self._limits.processes + processes,
+        )
+        # The workspace's own come last, because a later mount may cover what an earlier one shows.
+        shown = (*(path for path in dict.fromkeys(read_only) if path not in self._read_only), *self._read_only)
+        variables = {name: self._paths.to_real(value) for name, value in self._env.items()}
+        argv, payload = _bash(self._paths.to_real(command), None)
+        job = Command(
+            argv, limits, payload=payload, read_only=shown, hidden=self._hidden, env=variables, merge_stderr=True
+        )
+        return self._execute(job, until)
+
+    def _execute(self, job: Command, until: Callable[[], bool] | None = None) -> Execution:
         with self._turn():
             self._gauge.start()
-            limits = replace(
-                self._limits,
-                wall_limit_s=timeout_s,
-                cpu_s=cpu_s,
-                output_bytes=output_bytes,
-                file_mb=self._gauge.file_mb,
-            )
-            job = Command(
-                argv,
-                limits,
-                stdin=_encoded(stdin),
-                payload=payload,
-                read_only=self._read_only,
-                hidden=self._hidden,
-                env=variables,
-                merge_stderr=merge_stderr,
-            )
+            self._gauge.until = until
+            limits = replace(job.limits, file_mb=self._gauge.file_mb)
             try:
-                result = self._session.run(job, self._gauge)
+                result = self._session.run(replace(job, limits=limits), self._gauge)
             finally:
                 self._files.unlock()
             if result.exit_code == _FILE_TOO_LARGE:  # others may have freed as much space meanwhile
@@ -221,6 +249,11 @@ class Workspace:
             if self._gauge.exceeds_disk_limit(()) and result.killed_by is None:
                 result = replace(result, killed_by=KilledBy.FILES)
         return replace(result, stdout=self._paths.from_real(result.stdout), stderr=self._paths.from_real(result.stderr))
+
+    def listen(self, path: str) -> socket.socket:
+        """A new Unix socket in the tree or in /tmp, at which commands can reach the caller, who closes it."""
+        with self._turn():
+            return self._files.listen(path)
 
     def read(self, path: str, *, max_bytes: int | None = None) -> bytes:
         """The content of a file in the tree or in /tmp, up to `max_bytes`. A relative path starts at the tree.

@@ -31,14 +31,23 @@ class Lanes:
     """A `halo_forge.models.base.Sampler` whose samples are episodes. It does not own its engine."""
 
     def __init__(
-        self, engine: Engine, play: Play, count: int, on_reply: Callable[[Reply], None], *, is_new_run: bool
+        self,
+        engine: Engine,
+        play: Play,
+        count: int,
+        on_reply: Callable[[Reply], None],
+        *,
+        is_new_run: bool,
+        stop: threading.Event | None = None,
     ) -> None:
         """Play `count` episodes side by side.
 
         Args:
             on_reply: is told of every reply, from another thread.
             is_new_run: whether the run has no finished episode yet.
+            stop: is set when `generate` ends, for episodes that would otherwise notice only at their next request.
         """
+        self._stop = stop
         self._is_new_run = is_new_run
         self._engine = engine
         self._play = play
@@ -56,7 +65,7 @@ class Lanes:
             yield from unless_all_refused(samples, [(problem.id, index) for problem, index in first])
 
     def _played(self, episodes: _Episodes, cancel: threading.Event) -> Generator[Sample, None, None]:
-        stop = threading.Event()
+        stop = self._stop or threading.Event()
         exchange = Exchange(self._engine, stop, self._on_reply)
         done: queue.SimpleQueue[Sample | BaseException | None] = queue.SimpleQueue()  # `None`: a thread has ended
 

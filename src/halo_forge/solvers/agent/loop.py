@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, replace
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from halo_forge.episode import AgentFormat, Call, Ending, Episode, EpisodeProgress, Step
 from halo_forge.errors import JudgeError
@@ -28,6 +28,9 @@ from halo_forge.solvers.conversation import BASH, conversation, without_echo
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Anomaly, Answer, CommandResult, FinishReason, Problem, Sample, SampleForm
 
+if TYPE_CHECKING:
+    from halo_forge.sandbox.workspace import Workspace
+
 _log = logging.getLogger(__name__)
 
 _CONTEXT_SLACK = 4  # engines may stop this many tokens before the end of their context
@@ -41,6 +44,10 @@ class Shell(Protocol):
     @property
     def path(self) -> str:
         """The directory in which commands start."""
+
+    @property
+    def workspace(self) -> Workspace:
+        """For a solver that needs more than commands."""
 
     def run(self, command: str) -> CommandResult:
         """Run a command in a new shell."""
@@ -159,7 +166,7 @@ class _Player:
             return None
         if self.submitted is not None or not (steps[-1].calls or steps[-1].format_error is not None):
             return Ending.FINISHED
-        if self._has_filled_context(steps[-1]):
+        if has_filled_context(steps[-1], self._agent.context):
             return Ending.CONTEXT_FULL
         if (
             most_errors is not None
@@ -200,20 +207,13 @@ class _Player:
         most_added = (last.n_tokens or 0) + sum(len(str(call.output).encode()) + _MESSAGE_TOKENS for call in last.calls)
         return reply.prompt_tokens <= last.prompt_tokens and last.prompt_tokens + most_added > context
 
-    def _has_filled_context(self, step: Step) -> bool:
-        context, used = self._agent.context, (step.prompt_tokens or 0) + (step.n_tokens or 0)
-        is_at_end = context is not None and used >= context - _CONTEXT_SLACK
-        return step.is_cut and (is_at_end or Anomaly.CONTEXT_FULL in step.anomalies)
-
     def _request(self) -> Request:
-        of_step = f"{self._seed()} {len(self._episode.steps)}"
-        seed = int.from_bytes(hashlib.sha256(of_step.encode()).digest()[:4], "big") % SEED_SPACE
         tools = (BASH,) if self._config.format is AgentFormat.TOOLS else ()
         prompt = Prompt(
             self._problem.id,
             conversation(self._episode, with_echo=True),
             tools=tools,
-            seed=seed,
+            seed=step_seed(self._seed(), len(self._episode.steps)),
             sampling=self._problem.sampling,
             lane=self._lane,
             in_conversation=True,
@@ -255,37 +255,52 @@ class _Player:
         self.report_progress()
 
     def report_progress(self) -> None:
-        steps = self._episode.steps
-        tokens = sum(step.n_tokens or 0 for step in steps)
-        command = next((step.last_command for step in reversed(steps) if step.calls), None)
-        self._agent.on_progress(EpisodeProgress(self._problem.id, self._index, len(steps), tokens, command))
+        self._agent.on_progress(EpisodeProgress.of(self._problem.id, self._index, self._episode.steps))
 
     def sample(self, ending: Ending | None, answer: Answer) -> Sample:
         """The episode so far as a sample."""
-        keeps_echo = ending in _CAN_CONTINUE
-        steps = self._episode.steps if keeps_echo else tuple(map(without_echo, self._episode.steps))
-        finish = FinishReason.FILTERED if ending is Ending.FILTERED else FinishReason.STOP
-        anomalies = {Anomaly(name) for step in steps for name in step.anomalies} - {Anomaly.CONTEXT_FULL}
-        of_other_model = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
-        cached = [step.cached_tokens for step in steps if step.cached_tokens is not None]
-        counted = [step for step in steps if not step.is_withheld]
-        return Sample(
-            self._problem.id,
-            self._index,
-            answer.text,
-            answer.form,
-            FinishReason.CONTEXT if ending is Ending.CONTEXT_FULL and not steps else finish,
-            n_tokens=total(step.n_tokens for step in counted),
-            prompt_tokens=total(step.prompt_tokens for step in counted),
-            think_tokens=total(step.think_tokens for step in counted),
-            cached_tokens=sum(cached) if cached else None,  # servers leave the count out if it is 0
-            cache_write_tokens=sum(step.cache_write_tokens or 0 for step in steps) or None,
-            refusal=self._refusal if ending is Ending.REFUSED else None,
-            seed=self._seed(),
-            model=next(of_other_model, None) or next((step.model for step in steps if step.model), None),
-            anomalies=tuple(sorted(anomalies)) or None,
-            episode=replace(self._episode, steps=steps, ending=ending, left_out=answer.left_out, keeps_echo=keeps_echo),
-        )
+        episode = replace(self._episode, ending=ending, keeps_echo=ending in _CAN_CONTINUE)
+        sample = sample_of(self._problem, self._index, self._seed(), episode, answer)
+        return replace(sample, refusal=self._refusal if ending is Ending.REFUSED else None)
+
+
+def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer: Answer) -> Sample:
+    """An episode and its answer as a sample, whose counts are the sums over the steps."""
+    ending = episode.ending
+    steps = episode.steps if episode.keeps_echo else tuple(map(without_echo, episode.steps))
+    finish = FinishReason.FILTERED if ending is Ending.FILTERED else FinishReason.STOP
+    anomalies = {Anomaly(name) for step in steps for name in step.anomalies} - {Anomaly.CONTEXT_FULL}
+    of_other_model = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
+    cached = [step.cached_tokens for step in steps if step.cached_tokens is not None]
+    counted = [step for step in steps if not step.is_withheld]
+    return Sample(
+        problem.id,
+        index,
+        answer.text,
+        answer.form,
+        FinishReason.CONTEXT if ending is Ending.CONTEXT_FULL and not steps else finish,
+        n_tokens=total(step.n_tokens for step in counted),
+        prompt_tokens=total(step.prompt_tokens for step in counted),
+        think_tokens=total(step.think_tokens for step in counted),
+        cached_tokens=sum(cached) if cached else None,  # servers leave the count out if it is 0
+        cache_write_tokens=sum(step.cache_write_tokens or 0 for step in steps) or None,
+        seed=seed,
+        model=next(of_other_model, None) or next((step.model for step in steps if step.model), None),
+        anomalies=tuple(sorted(anomalies)) or None,
+        episode=replace(episode, steps=steps, left_out=answer.left_out),
+    )
+
+
+def step_seed(episode_seed: int, number: int) -> int:
+    """The seed of an episode's request with this number, from 0."""
+    return int.from_bytes(hashlib.sha256(f"{episode_seed} {number}".encode()).digest()[:4], "big") % SEED_SPACE
+
+
+def has_filled_context(step: Step, context: int | None) -> bool:
+    """Whether a reply was cut by the end of the context, and not by the token limit."""
+    used = (step.prompt_tokens or 0) + (step.n_tokens or 0)
+    is_at_end = context is not None and used >= context - _CONTEXT_SLACK
+    return step.is_cut and (is_at_end or Anomaly.CONTEXT_FULL in step.anomalies)
 
 
 def _timed(step: Step, since: float) -> Step:

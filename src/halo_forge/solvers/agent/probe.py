@@ -10,14 +10,15 @@ from halo_forge.episode import AgentFormat, Call, Episode, Step
 from halo_forge.errors import Cancelled, ModelError, NoToolCalls, quote
 from halo_forge.models.base import Engine, capabilities
 from halo_forge.models.messages import Message, Prompt, Reply, Request
-from halo_forge.solvers.agent.config import AgentConfig, template_variables
+from halo_forge.solvers.agent.config import AgentConfig, own_config, template_variables
 from halo_forge.solvers.agent.replies import step_of, tool_calls_of
 from halo_forge.solvers.conversation import BASH, conversation
-from halo_forge.types import FinishReason
+from halo_forge.types import FinishReason, SamplingOverrides
 
 _log = logging.getLogger(__name__)
 
 _ENOUGH_CONTEXT = 32_000
+_REFUSAL_ADVICE = "fix its server or its chat template, or try the other --agent-format"
 _OUTPUT = "exit status 0\nREADME.md"
 # Several, because a weak model may miss one, and differently worded, because it may be greedy.
 _QUESTIONS = (
@@ -28,12 +29,28 @@ _QUESTIONS = (
 )
 
 
-def tool_advice(engine: Engine) -> str:
+def tool_advice(engine: Engine, *, has_text_format: bool = True) -> str:
     """What to do if the engine's tool calls do not work. Raises `ModelError` if it has none at all."""
-    advice = capabilities(engine).tool_advice
+    advice, to_text = capabilities(engine).tool_advice, f"add --agent-format {AgentFormat.TEXT}"
     if advice is None:
-        raise ModelError(f"engine {engine.info.engine} has no tool calls; add --agent-format text")
-    return advice
+        instead = to_text if has_text_format else "give a GGUF file or a server"
+        raise ModelError(f"engine {engine.info.engine} has no tool calls; {instead}")
+    return f"{advice}, or {to_text}" if has_text_format else advice
+
+
+def check_tool_calls(engine: Engine, cancel: threading.Event) -> None:
+    """Like `check_conversation`, for an agent program: only a call and its result are tried."""
+    config = own_config(AgentFormat.TOOLS)
+    question, first = _first_tool_call(engine, config, tool_advice(engine, has_text_format=False), cancel)
+    reply = _continue(engine, config, question, [first], cancel)
+    _taken(reply, engine, "a tool call and its result", "fix its server or its chat template")
+
+
+def needs_alternating_turns(engine: Engine, cancel: threading.Event) -> bool:
+    """Whether the engine refuses two messages of the user in a row."""
+    messages = (Message("user", "This is a test."), Message("user", "Reply with OK."))
+    prompt = Prompt("a test of turns", messages, sampling=SamplingOverrides(max_tokens=16), in_conversation=True)
+    return _ask(engine, prompt, cancel).refusal is not None
 
 
 def check_conversation(engine: Engine, config: AgentConfig, cancel: threading.Event) -> AgentConfig:
@@ -47,7 +64,7 @@ def check_conversation(engine: Engine, config: AgentConfig, cancel: threading.Ev
             and count as the model's failure.
     """
     if config.format is AgentFormat.TOOLS:
-        question, first = _first_tool_call(engine, config, cancel)
+        question, first = _first_tool_call(engine, config, tool_advice(engine), cancel)
         second = _taken(_continue(engine, config, question, [first], cancel), engine, "a tool call and its result")
     else:  # nothing but text goes back, so the model's own replies are not needed
         question = _QUESTIONS[0]
@@ -64,9 +81,8 @@ def check_conversation(engine: Engine, config: AgentConfig, cancel: threading.Ev
     return config
 
 
-def _first_tool_call(engine: Engine, config: AgentConfig, cancel: threading.Event) -> tuple[str, Step]:
+def _first_tool_call(engine: Engine, config: AgentConfig, advice: str, cancel: threading.Event) -> tuple[str, Step]:
     """Ask for a tool call until the engine returns a valid one. Returns the question, and the step with a result."""
-    advice = f"{tool_advice(engine)}, or add --agent-format {AgentFormat.TEXT}"
     for number, question in enumerate(_QUESTIONS):
         prompt = Prompt("a test of tool calls", (Message("user", question),), tools=(BASH,), seed=number)
         try:
@@ -87,10 +103,9 @@ def _continue(engine: Engine, config: AgentConfig, question: str, steps: list[St
     return _ask(engine, Prompt("a test of a conversation", tuple(messages), tools=tools, in_conversation=True), cancel)
 
 
-def _taken(reply: Reply, engine: Engine, what: str) -> Reply:
+def _taken(reply: Reply, engine: Engine, what: str, advice: str = _REFUSAL_ADVICE) -> Reply:
     """The reply, unless it is a refusal or an error."""
     if reply.refusal is not None:
-        advice = "fix its server or its chat template, or try the other --agent-format"
         raise ModelError(f"{engine.info.name} refuses a conversation with {what} ({reply.refusal}); {advice}")
     if reply.error is not None:
         raise ModelError(f"{engine.info.name} gave no answer after {what} ({reply.error}); check its server")

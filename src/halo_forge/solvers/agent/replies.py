@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from halo_forge import thinking
 from halo_forge.episode import TOOL_ARGUMENT, TOOL_NAME, AgentFormat, Call, Step
-from halo_forge.models.messages import Reply
+from halo_forge.models.messages import Reply, encodable
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.types import FinishReason
 
-_SURROGATE = re.compile("[\ud800-\udfff]")
 _OPENS_BLOCK = re.compile(r"```(?:bash|sh|shell)\b", re.IGNORECASE)
 _BLOCK_START = re.compile(r" {0,3}`{3,}(?:bash|sh|shell)\s*$")
 _HERE_DOCUMENT = re.compile(r"(?<!<)<<-?[ \t]*['\"\\]?(?P<end>\w+)")
@@ -43,13 +41,16 @@ class _Parsed(NamedTuple):
     error: str | None = None
 
 
-def step_of(reply: Reply, config: AgentConfig, number: int, variables: Mapping[str, object]) -> Step:
-    """The step for the reply with this number, from 0, in its episode. `variables` are for the templates."""
-    thoughts, text = _split_thinking(_encodable(reply.text))
-    calls, error = _parsed(reply, text, config, number)
-    step = Step(
+def plain_step(reply: Reply) -> Step:
+    """A reply's text, thinking, counts and echo, without its calls."""
+    thoughts, text = _split_thinking(encodable(reply.text))
+    echo = encodable(reply.echo or {})
+    # A server that has the thinking in the text, as MiniMax does, wants it back there.
+    if thoughts and reply.tool_calls:
+        echo["content"] = encodable(reply.text)
+    return Step(
         text,
-        reasoning=_encodable(reply.reasoning) or thoughts or None,
+        reasoning=encodable(reply.reasoning) or thoughts or None,
         is_cut=reply.finish_reason is FinishReason.LENGTH,
         n_tokens=reply.n_tokens,
         prompt_tokens=reply.prompt_tokens,
@@ -58,13 +59,16 @@ def step_of(reply: Reply, config: AgentConfig, number: int, variables: Mapping[s
         think_tokens=reply.think_tokens,
         model=reply.model,
         anomalies=tuple(map(str, reply.anomalies or ())),
+        echo=echo or None,
     )
-    echo = _encodable(reply.echo or {})
+
+
+def step_of(reply: Reply, config: AgentConfig, number: int, variables: Mapping[str, object]) -> Step:
+    """The step for the reply with this number, from 0, in its episode. `variables` are for the templates."""
+    step = plain_step(reply)
+    calls, error = _parsed(reply, step.text, config, number)
     if error is None:
-        # A server that has the thinking in the text, as MiniMax does, wants it back there.
-        if thoughts and reply.tool_calls:
-            echo["content"] = _encodable(reply.text)
-        return replace(step, calls=calls, echo=echo if calls and echo else None)
+        return replace(step, calls=calls, echo=step.echo if calls else None)
     message = config.render(
         config.format_error_template,
         **variables,
@@ -74,7 +78,7 @@ def step_of(reply: Reply, config: AgentConfig, number: int, variables: Mapping[s
         has_tool_calls=bool(reply.tool_calls or reply.broken_call),
     )
     # Only plain thinking goes back. Signed and encrypted forms are valid only with the calls, which do not.
-    plain = {name: value for name, value in echo.items() if isinstance(value, str)}
+    plain = {name: value for name, value in encodable(reply.echo or {}).items() if isinstance(value, str)}
     return replace(step, format_error=message, is_dropped=config.drops_bad_replies, echo=plain or None)
 
 
@@ -111,7 +115,7 @@ def tool_calls_of(reply: Reply, number: int) -> _Parsed:
         if not isinstance(command, str):
             return _Parsed(error=f"The tool call has no text as its argument '{TOOL_ARGUMENT}'.")
         call_id = call.id or f"c{number:05}{position:03}"  # Mistral's templates insist on nine letters or digits
-        calls.append(Call(_encodable(call_id), _encodable(command), echo=_encodable(call.echo)))
+        calls.append(Call(encodable(call_id), encodable(command), echo=encodable(call.echo)))
     return _Parsed(tuple(calls))
 
 
@@ -146,8 +150,3 @@ def _split_thinking(text: str) -> tuple[str, str]:
         return thoughts.partition(marks.start)[2].strip(), answer.lstrip("\n")
     end = _END_OF_THINKING.search(text)  # the chat template has opened the thinking
     return ("", text) if end is None else (text[: end.start()].strip(), text[end.end() :].lstrip("\n"))
-
-
-def _encodable(value: Any) -> Any:
-    """A JSON value without lone surrogates, which a server may send, and no request or shell takes."""
-    return json.loads(_SURROGATE.sub("\ufffd", json.dumps(value, ensure_ascii=False)))

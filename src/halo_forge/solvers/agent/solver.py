@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from halo_forge.episode import AgentFormat
 from halo_forge.errors import ModelError
 from halo_forge.models.base import Engine, Sampler, SamplingSettings, capabilities
+from halo_forge.models.messages import Reply
 from halo_forge.solvers.agent import probe
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.agent.lanes import Lanes
@@ -35,16 +36,17 @@ class AgentSolver:
             settings, temperature=temperature, needs_chat="--agent", reuses_prompts=True, offers_tools=self._has_tools
         )
 
-    def check(self, model: Engine | Sampler, workspaces: Callable[[], Workspaces]) -> None:
-        engine = _conversing(model)
+    def check(self, model: Engine | Sampler, workspaces: Callable[[], Workspaces]) -> list[str]:
+        engine = conversing(model)
         workspaces()
         if self._has_tools:
             probe.tool_advice(engine)
         probe.stated_context(engine)
+        return []
 
     @contextlib.contextmanager
     def open(self, model: Engine | Sampler, session: Session) -> Iterator[Sampler]:
-        engine = _conversing(model)
+        engine = conversing(model)
         workspaces = session.workspaces()
         config = self.config
         if self._has_tools or engine.info.engine != "function":  # a function refuses nothing, and may count its calls
@@ -55,8 +57,7 @@ class AgentSolver:
         if session.concurrency is None:
             lanes = min(lanes, _MAX_LANES)
         busy = threading.Semaphore(_COMMANDS_PER_WORKER * session.workers)
-        is_paid = session.has_prices or capabilities(engine).is_hosted
-        on_reply = CacheWatch(session.on_step) if is_paid else session.on_step
+        on_reply = watching_cache(engine, session)
         store = session.store
         is_new_run = not (store.judged_keys or store.waiting_keys)
         with contextlib.closing(StepLog(store.files.steps, store.has_answer)) as log:
@@ -68,7 +69,14 @@ class AgentSolver:
         return self.config.format is AgentFormat.TOOLS
 
 
-def _conversing(model: Engine | Sampler) -> Engine:
+def watching_cache(engine: Engine, session: Session) -> Callable[[Reply], None]:
+    """`Session.on_step`, with a warning if tokens cost money and none come from a cache."""
+    is_paid = session.has_prices or capabilities(engine).is_hosted
+    return CacheWatch(session.on_step) if is_paid else session.on_step
+
+
+def conversing(model: Engine | Sampler) -> Engine:
+    """The model as an engine. Raises `ModelError` if it takes no conversations."""
     if isinstance(model, Sampler):
         raise ModelError(f"engine {model.info.engine} answers problems, not conversations; it can't be an agent")
     return model

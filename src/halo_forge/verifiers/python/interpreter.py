@@ -97,13 +97,13 @@ def own_interpreter() -> Interpreter:
     return Interpreter(executable, platform.python_version(), archive(), install_prefix(executable))
 
 
-def find_interpreter(typed: str) -> Interpreter:
-    """The Python of an environment, given its directory or its ``python``.
+def find_interpreter(typed: str, title: str | None = None) -> Interpreter:
+    """The Python of an environment, given its directory or its ``python``. Messages call it `title`, or its option.
 
     Raises:
         ToolchainError: there is no such Python, it does not work, or it would expose files that programs must not see.
     """
-    option = f"--python {quote_path(typed)}"
+    option = title or f"--python {quote_path(typed)}"
     python = Path(os.path.abspath(typed))
     if python.is_dir():
         python /= "bin/python"

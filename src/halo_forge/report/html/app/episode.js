@@ -115,20 +115,30 @@ function stepPart(step, model, number, tags, isRunning) {
     step.tokensOut !== null && `${grouped(step.tokensOut)} out`,
     step.isCut && "cut at the token limit",
   ];
-  const part = make("li", { id: stepId(model, number) },
+  const part = make("li", { id: stepId(model, number), class: step.aside ? "aside" : "" },
     make("h4", { class: "speaker" }, stepLink(model, number, `Step ${number}`),
       make("span", { class: "count" }, figures.filter(Boolean).join(" · ")),
+      step.aside ? make("span", { class: "tag" }, step.aside) : "",
       ...tags.map((fact) => make("span", { class: "tag" }, index.facts[fact][0]))));
+  if (step.told) part.append(folded("The program's message", step.told));
   if (step.reasoning) part.append(folded("Thinking", step.reasoning));
   if (step.text.trim()) part.append(make("p", { class: "said", dir: "ltr" }, ...marked(step.text.trim())));
-  for (const call of step.calls) part.append(edgeBox("Command", call.command, "command"), ...resultParts(call, isRunning));
+  for (const call of step.calls) part.append(...callParts(call), ...resultParts(call, isRunning));
   if (step.formatError) {
     part.append(make("p", { class: "status failed" }, "format error: nothing was run"), edgeBox("Format error", step.formatError, "output"));
   }
   return part;
 }
 
+function callParts(call) {
+  if (!call.tool || call.isCommand) return [edgeBox("Command", call.command, "command")];
+  return [make("p", { class: "status" }, "calls ", make("code", {}, ...visible(call.tool))), edgeBox("Arguments", call.command, "arguments")];
+}
+
 function resultParts(call, isRunning) {
+  if (call.tool) { // an agent program ran it, and has not said how it ended
+    return [call.output === null ? make("p", { class: "status" }, isRunning ? "still running …" : "no result") : edgeBox("Output", call.output, "output")];
+  }
   if (call.output === null) {
     const words = call.exitCode !== null ? "this command submitted the work" : isRunning ? "still running …" : "not run";
     return [make("p", { class: "status" }, words)];

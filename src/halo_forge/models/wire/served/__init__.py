@@ -1,0 +1,19 @@
+"""The other direction of `halo_forge.models.wire`: reads a client's request, and writes the reply that it expects.
+
+Nothing is received or sent here. A request is untrusted, and only its messages, its function tools and its stop
+sequences are read. Texts are joined as llama-server joins them.
+"""
+
+from collections.abc import Callable, Mapping
+
+from halo_forge.models.wire.served.anthropic import MessagesApi
+from halo_forge.models.wire.served.base import ServedApi
+from halo_forge.models.wire.served.chat import ChatApi
+from halo_forge.models.wire.served.responses import ResponsesApi
+
+APIS: Mapping[str, Callable[[], ServedApi]] = {
+    "/chat/completions": ChatApi,
+    "/responses": ResponsesApi,
+    "/messages": MessagesApi,
+}
+"""By their paths below ``/v1``. Each call makes an object for one request."""

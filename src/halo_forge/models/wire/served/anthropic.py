@@ -1,0 +1,162 @@
+"""Serves Anthropic's Messages API."""
+
+from __future__ import annotations
+
+import json
+import secrets
+from collections.abc import Iterator
+
+from msgspec import Struct
+
+from halo_forge.models.messages import Message, Reply, ToolCall
+from halo_forge.models.wire.anthropic import call_block
+from halo_forge.models.wire.served import base
+from halo_forge.models.wire.served.base import MODEL, ContextFull, Fault, Incoming, Part
+from halo_forge.types import FinishReason, JSONObject
+
+_SIGNATURE = "halo-forge"  # clients drop thinking that has no signature
+_NOT_CONTENT = ("thinking", "redacted_thinking", "tool_use", "tool_result")
+_ERROR_TYPES = {401: "authentication_error", 404: "not_found_error", 413: "request_too_large", 429: "rate_limit_error"}
+
+
+class _Block(Part):
+    """A block of any type."""
+
+    thinking: str = ""
+    id: str = ""
+    name: str = ""
+    input: JSONObject | None = None
+    tool_use_id: str = ""
+    content: str | list[Part] | JSONObject | None = None
+
+
+class _Message(Struct):
+    role: str
+    content: str | list[_Block]
+
+
+class _Tool(Struct):
+    """A tool without a schema is the service's own, such as web search."""
+
+    name: str = ""
+    description: str | None = None
+    input_schema: JSONObject | None = None
+
+
+class _Request(Struct):
+    messages: list[_Message]
+    system: str | list[Part] | None = None
+    tools: list[_Tool] | None = None
+    tool_choice: Part | None = None
+    stop_sequences: list[str] | None = None
+    stream: bool | None = None
+
+
+class MessagesApi:
+    """Implements `halo_forge.models.wire.served.base.ServedApi`."""
+
+    def __init__(self) -> None:
+        self._head = {"id": f"msg_{secrets.token_hex(12)}", "type": "message", "role": "assistant", "model": MODEL}
+        self._has_started = False
+
+    def read(self, body: bytes) -> Incoming:
+        request = base.decoded(body, _Request)
+        system = Message("system", base.text_of(request.system, ""))
+        messages = (message for given in request.messages for message in _messages(given))
+        forbids_calls = request.tool_choice is not None and request.tool_choice.type == "none"
+        tools = () if forbids_calls else (one for one in request.tools or () if one.input_schema is not None)
+        return Incoming(
+            base.with_one_system_message([system, *messages]),
+            tuple(base.tool_of(one.name, one.description, one.input_schema) for one in tools),
+            tuple(request.stop_sequences or ()),
+            bool(request.stream),
+        )
+
+    def whole(self, outcome: Reply | Fault) -> JSONObject:
+        if isinstance(outcome, Fault):
+            return _error(outcome)
+        return {**self._head, "content": list(_blocks(outcome)), **_stop(outcome), "usage": _usage(outcome)}
+
+    def waiting(self) -> bytes:
+        return base.event_stream([*self._start(Reply("", 0, "")), {"type": "ping"}])
+
+    def last_events(self, outcome: Reply | Fault) -> bytes:
+        return base.event_stream([_error(outcome)] if isinstance(outcome, Fault) else self._events(outcome))
+
+    def _start(self, reply: Reply) -> Iterator[JSONObject]:
+        if not self._has_started:
+            self._has_started = True
+            empty = {"content": [], "stop_reason": None, "stop_sequence": None}
+            usage = {**_usage(reply), "output_tokens": 0}
+            yield {"type": "message_start", "message": {**self._head, **empty, "usage": usage}}
+
+    def _events(self, reply: Reply) -> Iterator[JSONObject]:
+        yield from self._start(reply)
+        for index, block in enumerate(_blocks(reply)):
+            empty, deltas = _in_pieces(block)
+            yield {"type": "content_block_start", "index": index, "content_block": empty}
+            yield from ({"type": "content_block_delta", "index": index, "delta": delta} for delta in deltas)
+            yield {"type": "content_block_stop", "index": index}
+        yield {"type": "message_delta", "delta": _stop(reply), "usage": _usage(reply)}
+        yield {"type": "message_stop"}
+
+
+def _messages(given: _Message) -> Iterator[Message]:
+    if given.role not in base.ROLES:
+        raise Fault(400, f"there is no role {given.role[:50]!r}")
+    role = base.ROLES[given.role]
+    blocks = [_Block(text=given.content)] if isinstance(given.content, str) else given.content
+    parts = [block for block in blocks if block.type not in _NOT_CONTENT]
+    if role == "assistant":
+        uses = (block for block in blocks if block.type == "tool_use")
+        calls = tuple(ToolCall(block.id, block.name, base.arguments_of(block.input)) for block in uses)
+        thinking = "".join(block.thinking for block in blocks)
+        yield Message(role, base.text_of(parts), calls, echo=base.thinking_echo(thinking))
+        return
+    for block in blocks:  # results come first, because other APIs demand them right after their calls
+        if block.type == "tool_result" and not isinstance(block.content, dict):
+            yield Message("tool", base.text_of(block.content, ""), tool_call_id=block.tool_use_id)
+    if parts:
+        yield Message(role, base.text_of(parts))
+
+
+def _blocks(reply: Reply) -> Iterator[JSONObject]:
+    if reply.reasoning:
+        yield {"type": "thinking", "thinking": reply.reasoning, "signature": _SIGNATURE}
+    if reply.text or not reply.tool_calls:
+        yield {"type": "text", "text": reply.text}
+    yield from map(call_block, reply.tool_calls)
+
+
+def _in_pieces(block: JSONObject) -> tuple[JSONObject, list[JSONObject]]:
+    """A block as a stream has it: empty at first, and then filled by deltas."""
+    if block["type"] == "tool_use":
+        return {**block, "input": {}}, [{"type": "input_json_delta", "partial_json": json.dumps(block["input"])}]
+    keys = [key for key in block if key != "type"]
+    return {**block, **dict.fromkeys(keys, "")}, [{"type": f"{key}_delta", key: block[key]} for key in keys]
+
+
+def _stop(reply: Reply) -> JSONObject:
+    reason = "tool_use" if reply.tool_calls else "end_turn"
+    return {
+        "stop_reason": "max_tokens" if reply.finish_reason is FinishReason.LENGTH else reason,
+        "stop_sequence": None,
+    }
+
+
+def _usage(reply: Reply) -> JSONObject:
+    cached = reply.cached_tokens or 0
+    return {
+        "input_tokens": max(0, (reply.prompt_tokens or 0) - cached),
+        "cache_read_input_tokens": cached,
+        "cache_creation_input_tokens": 0,
+        "output_tokens": reply.n_tokens or 0,
+    }
+
+
+def _error(fault: Fault) -> JSONObject:
+    message = str(fault)
+    if isinstance(fault, ContextFull):
+        message = f"prompt is too long: {fault.tokens} tokens > {fault.context} maximum"
+    kind = _ERROR_TYPES.get(fault.status, "invalid_request_error")
+    return {"type": "error", "error": {"type": kind, "message": message}}

@@ -1,0 +1,140 @@
+"""Serves OpenAI's chat completions."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Iterator
+
+from msgspec import Struct
+
+from halo_forge.models.messages import Message, Reply, ToolCall
+from halo_forge.models.wire.served import base
+from halo_forge.models.wire.served.base import MODEL, ContextFull, Fault, Incoming, Part
+from halo_forge.types import FinishReason, JSONObject
+
+
+class _Function(Struct):
+    """In a tool or in a call."""
+
+    name: str
+    description: str | None = None
+    parameters: JSONObject | None = None
+    arguments: str | JSONObject | None = None
+
+
+class _Entry(Struct):
+    """A tool or a call. Those that are no function are the service's own."""
+
+    id: str | None = None
+    function: _Function | None = None
+
+
+class _Message(Struct):
+    role: str
+    content: str | list[Part] | None = None
+    tool_calls: list[_Entry] | None = None
+    tool_call_id: str | None = None
+    reasoning_content: str | None = None
+    reasoning: str | None = None
+
+
+class _Request(Struct):
+    messages: list[_Message]
+    tools: list[_Entry] | None = None
+    tool_choice: str | JSONObject | None = None
+    stop: str | list[str] | None = None
+    stream: bool | None = None
+
+
+class ChatApi:
+    """Implements `halo_forge.models.wire.served.base.ServedApi`."""
+
+    def __init__(self) -> None:
+        self._head = {"id": f"chatcmpl-{secrets.token_hex(12)}", "created": int(time.time()), "model": MODEL}
+
+    def read(self, body: bytes) -> Incoming:
+        request = base.decoded(body, _Request)
+        entries = () if request.tool_choice == "none" else request.tools or ()
+        functions = (entry.function for entry in entries if entry.function is not None)
+        return Incoming(
+            base.with_one_system_message(map(_message, request.messages)),
+            tuple(base.tool_of(one.name, one.description, one.parameters) for one in functions),
+            (request.stop,) if isinstance(request.stop, str) else tuple(request.stop or ()),
+            bool(request.stream),
+        )
+
+    def whole(self, outcome: Reply | Fault) -> JSONObject:
+        if isinstance(outcome, Fault):
+            return {"error": error_fields(outcome)}
+        choice = {"index": 0, "message": _reply_message(outcome), "finish_reason": _finish_reason(outcome)}
+        return {**self._head, "object": "chat.completion", "choices": [choice], "usage": _usage(outcome)}
+
+    def waiting(self) -> bytes:
+        return base.event_stream([self._chunk({})])
+
+    def last_events(self, outcome: Reply | Fault) -> bytes:
+        if isinstance(outcome, Fault):
+            return base.event_stream([self.whole(outcome)])
+        return base.event_stream(self._chunks(outcome)) + b"data: [DONE]\n\n"
+
+    def _chunks(self, reply: Reply) -> Iterator[JSONObject]:
+        message = _reply_message(reply)
+        yield self._chunk({"role": "assistant", **(base.thinking_echo(reply.reasoning) or {})})
+        if reply.text:
+            yield self._chunk({"content": reply.text})
+        for index, call in enumerate(message.get("tool_calls", ())):
+            yield self._chunk({"tool_calls": [{"index": index, **call}]})
+        # Usage in a chunk without choices would break the clients that have not asked for it.
+        yield {**self._chunk({}, _finish_reason(reply)), "usage": _usage(reply)}
+
+    def _chunk(self, delta: JSONObject, finish_reason: str | None = None) -> JSONObject:
+        choice = {"index": 0, "delta": delta, "finish_reason": finish_reason}
+        return {**self._head, "object": "chat.completion.chunk", "choices": [choice]}
+
+
+def _message(given: _Message) -> Message:
+    text = base.text_of(given.content)
+    if given.role == "tool":
+        return Message("tool", text, tool_call_id=given.tool_call_id or "")
+    if given.role not in base.ROLES:
+        raise Fault(400, f"there is no role {given.role[:50]!r}")
+    if given.role != "assistant":
+        return Message(base.ROLES[given.role], text)
+    calls = tuple(
+        ToolCall(entry.id or "", entry.function.name, base.arguments_of(entry.function.arguments))
+        for entry in given.tool_calls or ()
+        if entry.function is not None
+    )
+    return Message("assistant", text, calls, echo=base.thinking_echo(given.reasoning_content or given.reasoning))
+
+
+def _reply_message(reply: Reply) -> JSONObject:
+    return Message("assistant", reply.text, reply.tool_calls, echo=base.thinking_echo(reply.reasoning)).as_dict()
+
+
+def _finish_reason(reply: Reply) -> str:
+    if reply.finish_reason is FinishReason.LENGTH:
+        return "length"
+    return "tool_calls" if reply.tool_calls else "stop"
+
+
+def _usage(reply: Reply) -> JSONObject:
+    prompt, completion = reply.prompt_tokens or 0, reply.n_tokens or 0
+    return {
+        "prompt_tokens": prompt,
+        "completion_tokens": completion,
+        "total_tokens": prompt + completion,
+        "prompt_tokens_details": {"cached_tokens": reply.cached_tokens or 0},
+    }
+
+
+def error_fields(fault: Fault) -> JSONObject:
+    """The error object of OpenAI's APIs."""
+    if not isinstance(fault, ContextFull):
+        return {"message": str(fault), "type": "invalid_request_error", "param": None, "code": "invalid_request"}
+    message = (
+        f"This model's maximum context length is {fault.context} tokens. However, your messages resulted in "
+        f"{fault.tokens} tokens. Please reduce the length of the messages."
+    )
+    return {"message": message, "type": "invalid_request_error", "param": None, "code": "context_length_exceeded"}

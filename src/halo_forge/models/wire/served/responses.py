@@ -1,0 +1,218 @@
+"""Serves OpenAI's Responses API, without stored responses.
+
+Models know only functions. So a tool in a namespace becomes a function with both names, and a custom tool, which takes
+free text, becomes a function with one argument. Calls are translated back.
+"""
+
+from __future__ import annotations
+
+import itertools
+import secrets
+import time
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+
+from msgspec import Struct
+
+from halo_forge.models.messages import Message, Reply, Tool, ToolCall
+from halo_forge.models.wire.responses import call_item
+from halo_forge.models.wire.served import base
+from halo_forge.models.wire.served.base import MODEL, Fault, Incoming, Part
+from halo_forge.models.wire.served.chat import error_fields
+from halo_forge.types import FinishReason, JSONObject
+
+_INPUT = "input"
+_TAKES_TEXT = {"type": "object", "properties": {_INPUT: {"type": "string"}}, "required": [_INPUT]}
+_CALLS = ("function_call", "custom_tool_call")
+_RESULTS = ("function_call_output", "custom_tool_call_output")
+
+
+class _Item(Struct):
+    """An item of any type."""
+
+    type: str = "message"
+    role: str = ""
+    content: str | list[Part] | None = None
+    summary: list[Part] | None = None
+    call_id: str | None = None
+    namespace: str | None = None
+    name: str = ""
+    arguments: str | JSONObject | None = None
+    input: str = ""
+    output: str | list[Part] | None = None
+
+
+class _Grammar(Struct):
+    definition: str = ""
+
+
+class _Tool(Struct):
+    """A tool of any type, or a namespace of tools."""
+
+    type: str
+    name: str = ""
+    description: str | None = None
+    parameters: JSONObject | None = None
+    format: _Grammar | None = None
+    tools: list[_Tool] = []
+
+
+class _Request(Struct):
+    input: str | list[_Item]
+    instructions: str | None = None
+    tools: list[_Tool] | None = None
+    tool_choice: str | JSONObject | None = None
+    previous_response_id: str | None = None
+    stream: bool | None = None
+
+
+class ResponsesApi:
+    """Implements `halo_forge.models.wire.served.base.ServedApi`."""
+
+    def __init__(self) -> None:
+        self._id = secrets.token_hex(12)
+        self._created_at = int(time.time())
+        self._tools: dict[str, tuple[str | None, _Tool]] = {}  # with their namespaces, by the names that the model sees
+        self._numbers = itertools.count()
+        self._has_started = False
+
+    def read(self, body: bytes) -> Incoming:
+        request = base.decoded(body, _Request)
+        if request.previous_response_id:
+            raise Fault(400, "no response is stored; send the whole conversation instead of previous_response_id")
+        for entry in () if request.tool_choice == "none" else request.tools or ():
+            namespace, tools = (entry.name, entry.tools) if entry.type == "namespace" else (None, [entry])
+            known = (tool for tool in tools if tool.type in ("function", "custom"))
+            self._tools |= {_full_name(namespace, tool.name): (namespace, tool) for tool in known}
+        items = [_Item(role="user", content=request.input)] if isinstance(request.input, str) else request.input
+        return Incoming(
+            base.with_one_system_message([Message("system", request.instructions or ""), *_messages(items)]),
+            tuple(_function(name, tool) for name, (_, tool) in self._tools.items()),
+            is_streamed=bool(request.stream),
+        )
+
+    def whole(self, outcome: Reply | Fault) -> JSONObject:
+        if isinstance(outcome, Fault):
+            return {"error": error_fields(outcome)}
+        response = {**self._response("completed"), "output": list(self._items(outcome)), "usage": _usage(outcome)}
+        if outcome.finish_reason is FinishReason.LENGTH:
+            response |= {"status": "incomplete", "incomplete_details": {"reason": "max_output_tokens"}}
+        return response
+
+    def waiting(self) -> bytes:
+        return self._stream([{"type": "response.in_progress", "response": self._response("in_progress")}])
+
+    def last_events(self, outcome: Reply | Fault) -> bytes:
+        if isinstance(outcome, Fault):
+            failed = {**self._response("failed"), **self.whole(outcome)}
+            return self._stream([{"type": "response.failed", "response": failed}])
+        response = self.whole(outcome)
+        events = [event for index, item in enumerate(response["output"]) for event in _item_events(index, item)]
+        return self._stream([*events, {"type": f"response.{response['status']}", "response": response}])
+
+    def _stream(self, events: list[JSONObject]) -> bytes:
+        if not self._has_started:
+            self._has_started = True
+            events.insert(0, {"type": "response.created", "response": self._response("in_progress")})
+        return base.event_stream([{**event, "sequence_number": next(self._numbers)} for event in events])
+
+    def _response(self, status: str) -> JSONObject:
+        head = {"id": f"resp_{self._id}", "object": "response", "created_at": self._created_at, "model": MODEL}
+        settings = {"parallel_tool_calls": True, "tool_choice": "auto", "tools": []}
+        return {**head, **settings, "status": status, "output": []}
+
+    def _items(self, reply: Reply) -> Iterator[JSONObject]:
+        if reply.reasoning:
+            thought = {"type": "reasoning_text", "text": reply.reasoning}
+            yield {"type": "reasoning", "id": f"rs_{self._id}", "summary": [], "content": [thought]}
+        if reply.text or not reply.tool_calls:
+            text = {"type": "output_text", "text": reply.text, "annotations": []}
+            head = {"type": "message", "id": f"msg_{self._id}", "role": "assistant"}
+            yield {**head, "status": "completed", "content": [text]}
+        for number, call in enumerate(reply.tool_calls):
+            yield {**self._call_item(call), "id": f"fc_{self._id}{number}", "status": "completed"}
+
+    def _call_item(self, call: ToolCall) -> JSONObject:
+        item = call_item(call)
+        if call.name not in self._tools:  # the client tells the model so
+            return item
+        namespace, tool = self._tools[call.name]
+        if tool.type == "custom":
+            item = {"type": "custom_tool_call", "call_id": call.id, "input": str(call.arguments.get(_INPUT, ""))}
+        return {**item, "name": tool.name, **({} if namespace is None else {"namespace": namespace})}
+
+
+def _full_name(namespace: str | None, name: str) -> str:
+    return f"{namespace}__{name}" if namespace else name
+
+
+def _function(name: str, tool: _Tool) -> Tool:
+    if tool.type == "function":
+        return base.tool_of(name, tool.description, tool.parameters)
+    description = tool.description or ""
+    if tool.format is not None and tool.format.definition:
+        description += f"\n\nThe argument `{_INPUT}` has to follow this grammar:\n{tool.format.definition}"
+    return Tool(name, description, _TAKES_TEXT)
+
+
+def _messages(items: Iterable[_Item]) -> Iterator[Message]:
+    """The items of one reply become one message. Items of the service's own tools are left out."""
+    for is_reply, group in itertools.groupby(items, _is_of_reply):
+        if is_reply:
+            yield _reply_message(list(group))
+            continue
+        for item in group:
+            if item.type in _RESULTS:
+                yield Message("tool", base.text_of(item.output), tool_call_id=item.call_id or "")
+            elif item.type == "message" and item.role in base.ROLES:
+                yield Message(base.ROLES[item.role], base.text_of(item.content))
+            elif item.type == "message":
+                raise Fault(400, f"there is no role {item.role[:50]!r}")
+
+
+def _is_of_reply(item: _Item) -> bool:
+    return item.type in ("reasoning", *_CALLS) or item.role == "assistant"
+
+
+def _reply_message(items: list[_Item]) -> Message:
+    texts = (base.text_of(item.content) for item in items if item.type == "message")
+    thoughts = (base.text_of(item.content or item.summary) for item in items if item.type == "reasoning")
+    calls = tuple(_call(item) for item in items if item.type in _CALLS)
+    return Message("assistant", "\n".join(texts), calls, echo=base.thinking_echo("\n".join(thoughts)))
+
+
+def _call(item: _Item) -> ToolCall:
+    call = ToolCall(item.call_id or "", _full_name(item.namespace, item.name), base.arguments_of(item.arguments))
+    return replace(call, arguments={_INPUT: item.input}) if item.type == "custom_tool_call" else call
+
+
+def _item_events(index: int, item: JSONObject) -> Iterator[JSONObject]:
+    """The events that announce an item, fill it, and repeat it whole."""
+    key = next(key for key in ("content", "arguments", "input") if key in item)
+    where = {"output_index": index, "item_id": item["id"]}
+    empty = {**item, key: [] if key == "content" else "", "status": "in_progress"}
+    yield {"type": "response.output_item.added", "output_index": index, "item": empty}
+    if key == "content":
+        yield from _part_events({**where, "content_index": 0}, item[key][0])
+    else:
+        yield {"type": f"response.{item['type']}_{key}.delta", **where, "delta": item[key]}
+        yield {"type": f"response.{item['type']}_{key}.done", **where, "name": item["name"], key: item[key]}
+    yield {"type": "response.output_item.done", "output_index": index, "item": item}
+
+
+def _part_events(where: JSONObject, part: JSONObject) -> Iterator[JSONObject]:
+    yield {"type": "response.content_part.added", **where, "part": {**part, "text": ""}}
+    yield {"type": f"response.{part['type']}.delta", **where, "delta": part["text"], "logprobs": []}
+    yield {"type": f"response.{part['type']}.done", **where, "text": part["text"], "logprobs": []}
+    yield {"type": "response.content_part.done", **where, "part": part}
+
+
+def _usage(reply: Reply) -> JSONObject:
+    prompt, completion = reply.prompt_tokens or 0, reply.n_tokens or 0
+    return {
+        "input_tokens": prompt,
+        "input_tokens_details": {"cached_tokens": reply.cached_tokens or 0},
+        "output_tokens": completion,
+        "output_tokens_details": {"reasoning_tokens": reply.think_tokens or 0},
+        "total_tokens": prompt + completion,
+    }

@@ -1,0 +1,276 @@
+"""The HTTP server at which one episode's program finds its model. It runs outside the sandbox, and trusts no request.
+
+It turns a request into our messages, and the reply into the request's API. No path, header or setting gets any further.
+It uses the standard library's server, because agent programs have to work without the extra ``serve``.
+
+A slow model must not make a program give up. So a response that is not ready soon starts anyway, and shows a sign of
+life at intervals. If a program still drops a request and repeats it, it gets the reply to the first one.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import json
+import logging
+import secrets
+import select
+import socket
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future, wait
+from contextlib import suppress
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from http.server import BaseHTTPRequestHandler
+
+from halo_forge.models.messages import Reply
+from halo_forge.models.wire.served import APIS
+from halo_forge.models.wire.served.base import MODEL, Fault, Incoming, ServedApi
+from halo_forge.models.wire.served.chat import ChatApi
+from halo_forge.types import JSONObject
+
+_log = logging.getLogger(__name__)
+
+MAX_BODY_BYTES = 16 * 1024 * 1024
+MAX_OPEN_REQUESTS = 16
+MAX_CONNECTIONS = 64
+CHARACTERS_PER_TOKEN = 4
+"""Of prose and schemas, for estimates where the model's tokenizer is not known."""
+SIGN_OF_LIFE_S = 5.0
+_READ_TIMEOUT_S = 60.0
+_COUNT_TOKENS = "/messages/count_tokens"
+_MODELS = {"object": "list", "data": [{"id": MODEL, "object": "model", "created": 0, "owned_by": MODEL}]}
+_CHUNK_SIZE_BYTES = 64  # of the line with a chunk's size
+
+Outcome = Reply | Fault | None
+"""What a request gets. ``None`` means that the episode is over, and that the program is about to be stopped."""
+
+
+@dataclass(eq=False, slots=True)
+class _Open:
+    """A request whose outcome no client has got yet. `client` is the connection that waits for it, if any does."""
+
+    digest: bytes
+    client: socket.socket | None
+    outcome: Future[Outcome] = field(default_factory=Future)
+
+
+class Bridge:
+    """Serves the connections of a listening socket until it is closed. `answer` is called from several threads.
+
+    Attributes:
+        token: the API key that every request has to have.
+    """
+
+    def __init__(self, listener: socket.socket, answer: Callable[[Incoming], Outcome]) -> None:
+        self.token = secrets.token_hex(24)
+        self.closed = threading.Event()
+        self._listener = listener
+        self._answer = answer
+        self._lock = threading.Lock()
+        self._connections: set[socket.socket] = set()
+        self._open: list[_Open] = []
+        self._has_warned = False
+        self._acceptor = _started(self._accept)
+
+    def close(self) -> None:
+        """Close all connections. Replies that the model still works on are dropped."""
+        self.closed.set()
+        self._listener.shutdown(socket.SHUT_RDWR)
+        self._acceptor.join()
+        self._listener.close()
+        with self._lock:
+            for connection in self._connections:
+                with suppress(OSError):
+                    connection.shutdown(socket.SHUT_RDWR)
+
+    def _accept(self) -> None:
+        while not self.closed.is_set():
+            try:
+                connection, _ = self._listener.accept()
+            except OSError:
+                self.closed.wait(0.1)  # if the process is out of descriptors, for example
+                continue
+            with self._lock:
+                if len(self._connections) >= MAX_CONNECTIONS:
+                    connection.close()
+                    continue
+                self._connections.add(connection)
+            _started(self._serve, connection)
+
+    def _serve(self, connection: socket.socket) -> None:
+        try:
+            with suppress(OSError):  # the client has left
+                _Handler(connection, self)
+        finally:
+            with self._lock:
+                self._connections.remove(connection)
+                for request in self._open:
+                    if request.client is connection:
+                        request.client = None
+                connection.close()
+
+    def submit(self, body: bytes, incoming: Incoming, client: socket.socket) -> _Open:
+        """Ask the model, unless this repeats a request that its client has dropped."""
+        digest = hashlib.sha256(body).digest()
+        with self._lock:
+            for request in self._open:
+                if request.digest == digest and (request.client is None or _has_left(request.client)):
+                    self._warn_of_repetition()
+                    request.client = client
+                    return request
+            if len(self._open) >= MAX_OPEN_REQUESTS:
+                self._open = [one for one in self._open if one.client is not None or not one.outcome.done()]
+            if len(self._open) >= MAX_OPEN_REQUESTS:
+                raise Fault(HTTPStatus.TOO_MANY_REQUESTS, f"{MAX_OPEN_REQUESTS} requests are open already")
+            self._open.append(request := _Open(digest, client))
+        _started(lambda: request.outcome.set_result(self._answer(incoming)))
+        return request
+
+    def _warn_of_repetition(self) -> None:
+        if not self._has_warned:
+            self._has_warned = True
+            _log.warning("the agent program has repeated a request that it had given up; raise its timeout")
+
+    def delivered(self, request: _Open, client: socket.socket) -> None:
+        """Forget a request, unless its client has left and may repeat it."""
+        with self._lock:
+            if request.client is client and not _has_left(client):
+                self._open.remove(request)
+
+
+class _Handler(BaseHTTPRequestHandler):
+    """Answers one request, and closes its connection."""
+
+    protocol_version = "HTTP/1.1"
+    timeout = _READ_TIMEOUT_S
+
+    def __init__(self, connection: socket.socket, bridge: Bridge) -> None:
+        self._bridge = bridge
+        super().__init__(connection, "", bridge)  # type: ignore[arg-type]  # it only stores its server
+
+    def log_message(self, *_: object) -> None:
+        """Log nothing."""
+
+    @property
+    def _route(self) -> str:
+        return self.path.partition("?")[0].removeprefix("/v1")
+
+    def do_GET(self) -> None:
+        try:
+            self._check_token()
+            if self._route != "/models":
+                raise Fault(HTTPStatus.NOT_FOUND, "there is no such path")
+            self._send_json(HTTPStatus.OK, _MODELS)
+        except Fault as fault:
+            self._send_json(fault.status, ChatApi().whole(fault))
+
+    def do_POST(self) -> None:
+        route = "/messages" if self._route == _COUNT_TOKENS else self._route
+        api = APIS.get(route, ChatApi)()
+        try:
+            self._check_token()
+            if route not in APIS:
+                raise Fault(
+                    HTTPStatus.NOT_FOUND, f"there is no such path; use {', '.join(f'/v1{one}' for one in APIS)}"
+                )
+            body = self._body()
+            incoming = api.read(body)
+            if self._route == _COUNT_TOKENS:
+                self._send_json(HTTPStatus.OK, {"input_tokens": incoming.size // CHARACTERS_PER_TOKEN})
+            else:
+                self._respond(api, self._bridge.submit(body, incoming, self.connection), incoming.is_streamed)
+        except Fault as fault:
+            self._send_json(fault.status, api.whole(fault))
+
+    def _check_token(self) -> None:
+        offered = (self.headers.get("Authorization", "").rpartition(" ")[2], self.headers.get("x-api-key", ""))
+        if not any(hmac.compare_digest(one.encode(), self._bridge.token.encode()) for one in offered):
+            raise Fault(HTTPStatus.UNAUTHORIZED, "the API key is wrong; use the one in $OPENAI_API_KEY")
+
+    def _body(self) -> bytes:
+        if self.headers.get("Content-Encoding", "identity") != "identity":
+            raise Fault(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, "a request must not be compressed")
+        if self.headers.get("Transfer-Encoding", "").lower() != "chunked":
+            return self.rfile.read(_size(self.headers.get("Content-Length", ""), 10, MAX_BODY_BYTES))
+        body = bytearray()
+        while size := _size(self._line().partition(";")[0], 16, MAX_BODY_BYTES - len(body)):
+            body += self.rfile.read(size)
+            self._line()
+        self._line()
+        return bytes(body)
+
+    def _line(self) -> str:
+        return self.rfile.readline(_CHUNK_SIZE_BYTES).decode("latin-1")
+
+    def _respond(self, api: ServedApi, request: _Open, is_streamed: bool) -> None:
+        has_started = False
+        while not wait([request.outcome], SIGN_OF_LIFE_S).done:
+            if not has_started:
+                self._start_chunks(is_streamed)
+                has_started = True
+            self._send_chunk(api.waiting() if is_streamed else b" ")  # JSON may start with white space
+        outcome = request.outcome.result()
+        if outcome is None:
+            self._bridge.closed.wait()  # an error would make the program act, and perhaps undo its work
+            return
+        if has_started and isinstance(outcome, Fault):
+            # The status is gone. The request stays open, so that a repetition gets the error with its status.
+            if is_streamed:
+                self._send_chunk(api.last_events(outcome), is_last=True)
+            return
+        self._bridge.delivered(request, self.connection)
+        if isinstance(outcome, Fault):
+            raise outcome
+        if not has_started and not is_streamed:
+            self._send_json(HTTPStatus.OK, api.whole(outcome))
+            return
+        if not has_started:
+            self._start_chunks(is_streamed)
+        rest = api.last_events(outcome) if is_streamed else json.dumps(api.whole(outcome)).encode()
+        self._send_chunk(rest, is_last=True)
+
+    def _send_json(self, status: int, value: JSONObject) -> None:
+        body = json.dumps(value).encode()
+        self._send_head(status, "application/json", "Content-Length", str(len(body)))
+        self.wfile.write(body)
+
+    def _start_chunks(self, is_streamed: bool) -> None:
+        kind = "text/event-stream" if is_streamed else "application/json"
+        self._send_head(HTTPStatus.OK, kind, "Transfer-Encoding", "chunked")
+
+    def _send_head(self, status: int, kind: str, framing: str, value: str) -> None:
+        self.send_response_only(status)
+        self.send_header("Content-Type", kind)
+        self.send_header(framing, value)
+        self.send_header("Connection", "close")
+        self.end_headers()
+
+    def _send_chunk(self, content: bytes, *, is_last: bool = False) -> None:
+        self.wfile.write(b"%x\r\n%s\r\n%s" % (len(content), content, b"0\r\n\r\n" if is_last else b""))
+
+
+def _size(text: str, base: int, most: int) -> int:
+    """The size of a body or of a chunk, as its client states it."""
+    try:
+        size = int(text, base)
+    except ValueError:
+        size = -1
+    if size < 0:
+        raise Fault(HTTPStatus.LENGTH_REQUIRED, "the request does not state its length")
+    if size > most:
+        raise Fault(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request may have {MAX_BODY_BYTES // 1024**2} MB at most")
+    return size
+
+
+def _has_left(client: socket.socket) -> bool:
+    poller = select.poll()
+    poller.register(client, select.POLLRDHUP)
+    return bool(poller.poll(0))
+
+
+def _started(work: Callable[..., None], *arguments: object) -> threading.Thread:
+    thread = threading.Thread(target=work, args=arguments, name="halo-forge-bridge", daemon=True)
+    thread.start()
+    return thread

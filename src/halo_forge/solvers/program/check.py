@@ -1,0 +1,111 @@
+"""Tries an agent program with a scripted model before a run, so that a broken set-up does not give a score of 0%."""
+
+from __future__ import annotations
+
+import secrets
+from dataclasses import replace
+
+from msgspec import structs
+
+from halo_forge.episode import Ending
+from halo_forge.errors import ToolchainError
+from halo_forge.models.messages import Prompt, Reply, Tool, ToolCall
+from halo_forge.models.wire.served.base import Incoming
+from halo_forge.solvers.agent.loop import Workspaces
+from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN
+from halo_forge.solvers.program.definition import Keys
+from halo_forge.solvers.program.launch import Launcher, last_words
+from halo_forge.solvers.program.referee import Referee, Rules
+from halo_forge.types import Execution, FinishReason, JSONObject, Language, Problem
+
+WORKSPACE = "/workspace"
+_PROBLEM = Problem("a test of the agent program", "Write a program that prints its name.", Language.PYTHON)
+_FILE = "solution.py"
+_MAX_REQUESTS = 8
+_MAX_SILENCE_S = 180.0
+_MUCH_OF_THE_CONTEXT = 1 / 3
+_FILLERS = {"string": "test", "boolean": False, "array": [], "object": {}}
+
+
+class _ScriptedModel:
+    """Calls the shell tool once, and ends the episode when the result comes back.
+
+    Attributes:
+        first: the first request that offers the shell tool, or else the largest one.
+    """
+
+    def __init__(self, keys: Keys, rules: Rules) -> None:
+        self.nonce = secrets.token_hex(8)
+        self.first: Incoming | None = None
+        self.result: str | None = None
+        self.referee = Referee(rules, self._reply)
+        self._keys = keys
+        self._has_called = False
+
+    def _reply(self, prompt: Prompt, _number: int, _is_main: bool) -> Reply:
+        request = Incoming(prompt.messages, prompt.tools)
+        if not self._has_called and (self.first is None or request.size > self.first.size):
+            self.first = request
+        self.result = next((message.content for message in prompt.messages if message.role == "tool"), self.result)
+        if self._keys.shell_tool is None or self.result is not None:
+            self.referee.end(Ending.FINISHED)
+        reply = Reply("", 0, "Done.", finish_reason=FinishReason.STOP)
+        shell = next((tool for tool in prompt.tools if tool.name == self._keys.shell_tool), None)
+        if shell is None or self._has_called:
+            return reply
+        self.first = request
+        self._has_called = True
+        arguments = {**_required(shell), self._keys.shell_argument: f"echo {self.nonce} > {_FILE}"}
+        return replace(reply, text="", tool_calls=(ToolCall("", shell.name, arguments),))
+
+
+def check_program(launcher: Launcher, workspaces: Workspaces, max_tokens: int) -> Incoming:
+    """Have the program run one command that writes a file. Without a `Keys.shell_tool`, it only has to ask the model.
+
+    Returns:
+        the program's first request.
+
+    Raises:
+        ToolchainError: the program does not work, with its own words.
+    """
+    keys = launcher.program.keys
+    impatient = structs.replace(keys, max_silence_s=min(keys.max_silence_s, _MAX_SILENCE_S))
+    model = _ScriptedModel(keys, Rules(impatient, _MAX_REQUESTS, launcher.context))
+    with workspaces.open(_PROBLEM, WORKSPACE, {}, _MAX_SILENCE_S) as shell:
+        done = launcher.run(shell.workspace, workspaces.task(_PROBLEM), max_tokens, model.referee)
+        has_written = model.nonce in shell.answer().text
+    if model.first is not None and (has_written or keys.shell_tool is None):
+        return model.first
+    raise ToolchainError(f"{launcher.program.option} does not work in the sandbox: {_failure(model, keys, done)}")
+
+
+def _required(tool: Tool) -> JSONObject:
+    """Any values for a tool's required arguments, such as a description of the command."""
+    schemas = tool.parameters.get("properties", {})
+    kinds = {name: str(schemas.get(name, {}).get("type")) for name in tool.parameters.get("required", ())}
+    return {name: _FILLERS.get(kind, 60_000) for name, kind in kinds.items()}
+
+
+def _failure(model: _ScriptedModel, keys: Keys, done: Execution) -> str:
+    printed = last_words(done.stdout.decode(errors="replace"))
+    how = f"exit status {done.exit_code}" if done.killed_by is None else "it had to be stopped"
+    words = f"it printed: {printed}" if printed else "it printed nothing"
+    if model.first is None:
+        return f"it sent no valid request to the model ({how}); {words}"
+    if model.result is not None:
+        return f"a command did not write its file; the model was told: {last_words(model.result)}"
+    names = [tool.name for tool in model.first.tools]
+    if keys.shell_tool not in names:
+        return f"it offers no tool {keys.shell_tool}; set shell_tool to one of its tools ({', '.join(names) or 'none'})"
+    return f"it did not run the model's command ({how}); {words}"
+
+
+def context_warning(name: str, first: Incoming, context: int | None) -> str | None:
+    """A warning if a program's first request takes much of the context."""
+    tokens = first.size // CHARACTERS_PER_TOKEN
+    if context is None or tokens < _MUCH_OF_THE_CONTEXT * context:
+        return None
+    return (
+        f"the first request of {name} takes about {tokens:,} of the context's {context:,} tokens without the task; "
+        "give the model a longer context, or choose a program with a shorter prompt"
+    )

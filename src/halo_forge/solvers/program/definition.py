@@ -1,0 +1,106 @@
+"""Reads the TOML file that defines an agent program (docs/reference/agent-programs.md). Nothing is looked up here."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Annotated
+
+import msgspec
+
+from halo_forge._util.files import read_toml
+from halo_forge.episode import TOOL_ARGUMENT
+from halo_forge.errors import UserError, did_you_mean, quote, quote_path
+
+_SHIPPED = Path(__file__).with_name("shipped")
+_DESCRIPTIVE = ("name", "install")  # these keys change nothing in an episode
+_Text = Annotated[str, msgspec.Meta(pattern=r"\A[^\0]*\Z")]
+_Word = Annotated[str, msgspec.Meta(pattern=r"\A[^\0\n]+\Z")]
+_Variable = Annotated[str, msgspec.Meta(pattern=r"\A[A-Za-z_][A-Za-z0-9_]*\Z")]
+
+
+class Keys(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The keys of the file.
+
+    Attributes:
+        needs: the programs to find on PATH; by default the first word of `command`.
+        install: how a user gets them.
+        read: further files and directories of this machine that the program can read.
+        files: contents by their paths below the home directory.
+        shell_tool, shell_argument: the tool with which the model runs a command, and its argument for the command.
+        max_silence_s: after this time without an open request, the program counts as hung. The default is above the
+            ten minutes that some programs allow one command.
+    """
+
+    command: _Text
+    name: _Word | None = None
+    needs: tuple[_Word, ...] | None = None
+    install: str | None = None
+    read: tuple[_Word, ...] = ()
+    env: dict[_Variable, _Text] = {}
+    files: dict[_Word, str] = {}
+    shell_tool: _Word | None = None
+    shell_argument: _Word = TOOL_ARGUMENT
+    max_silence_s: Annotated[float, msgspec.Meta(gt=0)] = 660.0
+
+
+@dataclass(frozen=True, slots=True)
+class Program:
+    """An agent program's definition.
+
+    Attributes:
+        option: the option with which the user chose it, for messages.
+        folder: where its file is. Relative paths start there.
+    """
+
+    name: str
+    option: str
+    folder: Path
+    keys: Keys
+
+    @property
+    def digest(self) -> str:
+        """Identifies what the file says, whatever its comments and its layout are."""
+        content = {key: value for key, value in msgspec.to_builtins(self.keys).items() if key not in _DESCRIPTIVE}
+        return hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()[:16]
+
+
+def shipped_programs() -> list[str]:
+    """The names of the programs that halo-forge has a file for."""
+    return sorted(path.stem for path in _SHIPPED.glob("*.toml"))
+
+
+def read_program(given: str) -> Program:
+    """The shipped program with this name, or else the one in this file.
+
+    Raises:
+        UserError: there is no such program, or its file is not valid.
+    """
+    option, shipped = f"--agent-program {quote_path(given)}", shipped_programs()
+    path = _SHIPPED / f"{given}.toml" if given in shipped else Path(given)
+    if not os.path.lexists(path) and os.sep not in given and not path.suffix:
+        raise UserError(f"{option}: there is no such program or file; give a TOML file, or one of {', '.join(shipped)}")
+    content = read_toml(str(path), "docs/reference/agent-programs.md")
+    keys = _checked({key.replace("-", "_"): value for key, value in content.items()}, option)
+    return Program(keys.name or path.stem, option, Path(os.path.abspath(path)).parent, keys)
+
+
+def _checked(content: Mapping[str, object], option: str) -> Keys:
+    known = Keys.__struct_fields__
+    if (unknown := next((key for key in content if key not in known), None)) is not None:
+        raise UserError(f"{option}: there is no key {quote(unknown)}{did_you_mean(unknown, known)}")
+    command = content.get("command")
+    if not isinstance(command, str) or not command.strip():
+        raise UserError(f"{option}: it needs a command, as one string for bash; write command = '…'")
+    try:
+        keys = msgspec.convert(content, Keys)
+    except msgspec.ValidationError as error:
+        raise UserError(f"{option}: {error}; docs/reference/agent-programs.md describes the keys") from None
+    for name in keys.files:
+        if not name.startswith("~/") or ".." in Path(name).parts or name.endswith("/"):
+            raise UserError(f"{option}: the file {quote(name)} has to be in the home directory; write it as ~/NAME")
+    return keys

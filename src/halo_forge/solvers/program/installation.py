@@ -1,0 +1,182 @@
+"""Finds an agent program's files on this machine: what the sandbox has to show of them, and their version.
+
+Nothing of the program is run here. As little as possible is shown, because programs keep their logins beside their
+executables, as in ``~/.codex`` and ``~/.local``.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import re
+import shlex
+import shutil
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from importlib import metadata
+from pathlib import Path
+
+from halo_forge._util.cache import cache_root, file_sha256
+from halo_forge.errors import ToolchainError, quote_path
+from halo_forge.solvers.program.definition import Program
+from halo_forge.verifiers.python.interpreter import find_interpreter
+from halo_forge.verifiers.python.shipped import VISIBLE_INSIDE
+
+_FIRST_WORD = re.compile(r"\s*(?:(?:exec|\w+=\S*)\s+)*([\w./+-]+)(?=\s|\Z)")
+_PYTHON = re.compile(r"python[\d.]*")
+_SHEBANG_BYTES = 512
+
+
+@dataclass(frozen=True, slots=True)
+class Installation:
+    """An installed program.
+
+    Attributes:
+        commands: the arguments that start each program that it needs, by that program's name.
+        read_only: what the sandbox has to show.
+        version: of the first program that it needs, and of the user's own files that it reads.
+    """
+
+    commands: Mapping[str, tuple[str, ...]]
+    read_only: tuple[Path, ...]
+    version: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class _Executable:
+    """A program on this machine. `file` is its real path."""
+
+    file: Path
+    argv: tuple[str, ...]
+    read_only: tuple[Path, ...]
+    packages: tuple[str, ...] = ()  # the directories of its Python's packages
+
+
+def find_installation(program: Program, secrets: Sequence[str] = ()) -> Installation:
+    """Find a program and its runtime.
+
+    Args:
+        secrets: files that the program must not see, such as the problems with their tests.
+
+    Raises:
+        ToolchainError: something is missing, or the sandbox would have to show too much.
+    """
+    found = {name: _executable(path, program) for name, path in _needed(program)}
+    read = [_to_read(name, program) for name in program.keys.read]
+    paths = [*(path for one in found.values() for path in one.read_only), *read]
+    for path in paths:
+        _refuse_secrets(path, program, secrets)
+    versions = [_version(one) for one in list(found.values())[:1]]
+    if files := [path for path in read if path.is_file()]:
+        versions.append(_digest(files))
+    commands = {name: one.argv for name, one in found.items() if os.sep not in name}
+    return Installation(commands, tuple(dict.fromkeys(paths)), ", ".join(versions) or None)
+
+
+def _needed(program: Program) -> Iterator[tuple[str, Path]]:
+    """The name and the path of each program to show in the sandbox."""
+    keys = program.keys
+    if keys.needs is None:
+        first = _FIRST_WORD.match(keys.command)
+        name = "" if first is None else first[1]
+        is_the_tasks = _PYTHON.fullmatch(name) or (os.sep in name and not os.path.isabs(name))
+        found = None if is_the_tasks else shutil.which(name)
+        # If there is none, it may be a word of bash. Otherwise the check before the run has bash's own message.
+        if found is not None and Path(found).resolve().parent != VISIBLE_INSIDE / "bin":
+            yield name, Path(os.path.abspath(found))
+        return
+    for name in keys.needs:
+        if (found := shutil.which(name)) is None:
+            how = "" if keys.install is None else f" ({keys.install})"
+            raise ToolchainError(f"{program.option}: there is no {name} on PATH; install it{how}")
+        yield name, Path(os.path.abspath(found))
+
+
+def _executable(path: Path, program: Program) -> _Executable:
+    file = path.resolve()
+    shown = _files_of(file)
+    if file != path and not path.is_relative_to(VISIBLE_INSIDE) and str(path) in program.keys.command:
+        shown += (path,)  # the command names the link
+    interpreter = _interpreter(file, program)
+    if not interpreter:
+        return _Executable(file, (str(file),), shown)
+    runtime, *arguments = interpreter
+    if not _PYTHON.fullmatch(Path(runtime).name):
+        real = Path(runtime).resolve()
+        return _Executable(file, (str(real), *arguments, str(file)), (*_files_of(real), *shown))
+    try:
+        python = find_interpreter(runtime, f"the Python of {quote_path(str(path))}")
+    except ToolchainError as error:
+        raise ToolchainError(f"{program.option}: {error}") from None
+    own = (one for one in shown if not any(map(one.is_relative_to, python.read_only)))
+    # -E and -s: the task's PYTHONPATH is for the model's commands.
+    argv = (str(python.executable), "-E", "-s", str(file))
+    return _Executable(file, argv, (*python.read_only, *own), python.directories)
+
+
+def _interpreter(file: Path, program: Program) -> list[str]:
+    """The path and the arguments of what runs a script; empty for any other file."""
+    try:
+        with file.open("rb") as stream:
+            start = stream.read(_SHEBANG_BYTES)
+    except OSError as error:
+        raise ToolchainError(f"{program.option}: {quote_path(str(file))}: {error.strerror}") from None
+    if not start.startswith(b"#!"):
+        return []
+    if (file.parent.parent / "pyvenv.cfg").is_file():  # installers write a shell script if the path is long
+        return [str(file.parent / "python")]
+    words = os.fsdecode(start[2:].partition(b"\n")[0]).split()
+    if words and Path(words[0]).name == "env":
+        words = [word for word in words[1:] if word != "-S"]
+    if not words or (runtime := shutil.which(words[0])) is None:
+        missing = f"{quote_path(str(file))} is run by {shlex.join(words)}, which is not installed"
+        raise ToolchainError(f"{program.option}: {missing}; install it")
+    return [os.path.abspath(runtime), *words[1:]]
+
+
+def _files_of(file: Path) -> tuple[Path, ...]:
+    """What an executable needs beside the system's files: npm's packages, a conda environment, or only itself."""
+    if file.is_relative_to(VISIBLE_INSIDE):
+        return ()
+    if modules := [parent for parent in file.parents if parent.name == "node_modules"]:
+        return (modules[-1],)
+    prefix = file.parent.parent
+    return (prefix,) if (prefix / "conda-meta").is_dir() else (file,)
+
+
+def _to_read(name: str, program: Program) -> Path:
+    path = Path(os.path.abspath(program.folder / os.path.expanduser(name)))
+    if not path.exists():
+        raise ToolchainError(f"{program.option}: it is to read {quote_path(str(path))}, which does not exist")
+    if path.is_symlink():
+        raise ToolchainError(f"{program.option}: {quote_path(str(path))} is a link; name {path.resolve()} instead")
+    return path
+
+
+def _refuse_secrets(shown: Path, program: Program, secrets: Sequence[str]) -> None:
+    for secret in (Path.home(), cache_root(), *map(Path, secrets)):
+        if secret.resolve().is_relative_to(shown.resolve()):
+            raise ToolchainError(
+                f"{program.option}: the sandbox would show {quote_path(str(shown))}, and with it "
+                f"{quote_path(str(secret))}; keep the program in a directory of its own"
+            )
+
+
+def _version(executable: _Executable) -> str:
+    """The version of the package that has an executable, or else a hash of that file."""
+    file = executable.file
+    for package in (parent for parent in file.parents if "node_modules" in parent.parent.parts):
+        with suppress(OSError, ValueError, KeyError, TypeError):
+            return str(json.loads((package / "package.json").read_bytes())["version"])
+    for distribution in metadata.distributions(path=list(executable.packages)):
+        if file.name in distribution.entry_points.select(group="console_scripts").names:
+            return distribution.version
+    return _digest([file])
+
+
+def _digest(files: Sequence[Path]) -> str:
+    hashes = [file_sha256(file) for file in files]
+    whole = hashes[0] if len(hashes) == 1 else hashlib.sha256(" ".join(hashes).encode()).hexdigest()
+    return f"sha256:{whole[:16]}"

@@ -1,0 +1,84 @@
+"""Starts an agent program in a workspace, with a bridge to the model, and waits until it ends or has to be stopped."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+
+from halo_forge.errors import JudgeError, UserError
+from halo_forge.sandbox.base import WORKDIR
+from halo_forge.sandbox.workspace import File, Workspace
+from halo_forge.solvers.program import relay
+from halo_forge.solvers.program.bridge import Bridge
+from halo_forge.solvers.program.definition import Program
+from halo_forge.solvers.program.installation import Installation
+from halo_forge.solvers.program.referee import Referee
+from halo_forge.types import Execution
+from halo_forge.verifiers.python.interpreter import own_interpreter
+
+# No path of the relay has "python" in it, so that it survives a model's `pkill python`.
+_FOLDER = f"{WORKDIR}/.halo-forge"
+_START = f"exec {_FOLDER}/relay -I -S {_FOLDER}/relay.py {_FOLDER}"
+_MEMORY_MB, _PROCESSES = 2048, 256  # for the program itself, on top of what the task allows
+_ASSUMED_CONTEXT = 128_000
+_SHOWN_CHARACTERS = 600
+
+
+@dataclass(frozen=True, slots=True)
+class Launcher:
+    """Starts one program for each episode of a run.
+
+    Attributes:
+        context: the model's; ``None`` if its server does not say.
+    """
+
+    program: Program
+    installation: Installation
+    context: int | None
+
+    def run(self, workspace: Workspace, task: str, max_tokens: int, referee: Referee) -> Execution:
+        """Let the program work on `task` until it exits, or until the `referee` ends the episode.
+
+        Raises:
+            JudgeError: the sandbox failed.
+        """
+        read_only = (*own_interpreter().read_only, *self.installation.read_only)
+        try:
+            workspace.write(f"{_FOLDER}/{relay.TASK}", task)
+            with closing(Bridge(workspace.listen(f"{_FOLDER}/{relay.SOCKET}"), referee.answer)) as bridge:
+                self._write_files(workspace, bridge.token, max_tokens)
+                return workspace.run_until(
+                    _START, referee.is_over, read_only=read_only, memory_mb=_MEMORY_MB, processes=_PROCESSES
+                )
+        except OSError as error:
+            raise JudgeError(f"the agent program could not be set up: {error.strerror}") from error
+        except UserError as error:
+            raise type(error)(f"{self.program.option}: {error}") from None
+
+    def _write_files(self, workspace: Workspace, token: str, max_tokens: int) -> None:
+        keys = self.program.keys
+        given = {
+            # The token is in a file, because other users can read the variables in a sandbox's command line.
+            "OPENAI_API_KEY": token,
+            "ANTHROPIC_API_KEY": token,
+            "HALO_FORGE_CONTEXT": str(self.context or _ASSUMED_CONTEXT),
+            "HALO_FORGE_MAX_TOKENS": str(max_tokens),
+            "HALO_FORGE_PROGRAM_DIR": str(self.program.folder),
+        }
+        launch = {"command": keys.command, "given": given, "env": keys.env, "files": keys.files}
+        workspace.write(f"{_FOLDER}/{relay.LAUNCH}", json.dumps(launch))
+        workspace.write(f"{_FOLDER}/relay.py", Path(relay.__file__).read_bytes())
+        workspace.write(f"{_FOLDER}/relay", File(b"", link=str(own_interpreter().executable)))
+        for name, argv in self.installation.commands.items():
+            script = f'#!/bin/sh\nexec {shlex.join(argv)} "$@"\n'
+            workspace.write(f"{_FOLDER}/{relay.PROGRAMS}/{name}", File(script.encode(), executable=True))
+
+
+def last_words(output: str) -> str:
+    """What a program has printed, as one short line."""
+    words = " ".join(output.split())
+    half = _SHOWN_CHARACTERS // 2
+    return words if len(words) <= _SHOWN_CHARACTERS else f"{words[:half]} … {words[-half:]}"

@@ -1,0 +1,224 @@
+"""Gets the model's replies for one episode of an agent program, applies the limits, and decides how the episode ends.
+
+An exit status says little: some programs exit with 0 after an error, and others with 1 after their last reply. It
+counts only where the requests leave the ending open.
+"""
+
+from __future__ import annotations
+
+import itertools
+import threading
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from http import HTTPStatus
+
+from halo_forge.episode import Ending, Step
+from halo_forge.errors import Cancelled, JudgeError
+from halo_forge.models.messages import Message, Prompt, Reply, ToolCall
+from halo_forge.models.wire.served.base import ContextFull, Fault, Incoming, joined
+from halo_forge.solvers.agent.loop import has_filled_context
+from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN, Outcome
+from halo_forge.solvers.program.definition import Keys
+from halo_forge.solvers.program.transcript import Transcript, Turn
+from halo_forge.types import Execution, FinishReason
+
+_MAX_BROKEN_CALLS = 3  # in a row
+_MAX_STOPS, _MAX_STOP_CHARACTERS = 4, 100
+
+AskModel = Callable[[Prompt, int, bool], Reply]
+"""Gets the reply to a prompt, given the request's number from 0, and whether it is of the main conversation."""
+
+
+@dataclass(frozen=True, slots=True)
+class Rules:
+    """What all episodes of a run share.
+
+    Attributes:
+        max_requests: the most requests that an episode may send to the model.
+        context: the model's, if it is known.
+        alternates: whether the model's chat template refuses two messages of the user in a row.
+    """
+
+    keys: Keys
+    max_requests: int
+    context: int | None
+    alternates: bool = False
+
+
+class Referee:
+    """The state of one episode.
+
+    Args:
+        on_change: is called whenever the transcript has changed, by one thread at a time.
+        stop: is set when the run stops.
+
+    Attributes:
+        refusal: the server's words, if it has refused the main conversation.
+    """
+
+    def __init__(
+        self,
+        rules: Rules,
+        ask: AskModel,
+        on_change: Callable[[Transcript], None] = lambda transcript: None,
+        stop: threading.Event | None = None,
+    ) -> None:
+        self.transcript = Transcript(rules.keys)
+        self.refusal: str | None = None
+        self._rules = rules
+        self._ask = ask
+        self._on_change = on_change
+        self._stop = stop
+        self._lock = threading.Lock()
+        self._requests = 0
+        self._open: list[Turn] = []
+        self._active_at = time.monotonic()
+        self._is_context_full = False
+        self._end: Ending | BaseException | None = None
+
+    def answer(self, incoming: Incoming) -> Outcome:
+        """What a request of the program gets. It raises nothing: `ending` does that, in the episode's own thread."""
+        try:
+            return self._answer(incoming)
+        except BaseException as error:
+            self.end(error)
+            return None
+
+    def end(self, how: Ending | BaseException) -> None:
+        """End the episode, unless it has ended already."""
+        with self._lock:
+            self._end = self._end or how
+
+    def is_over(self) -> bool:
+        """Whether the program has to be stopped. Time in which the model works is no silence."""
+        with self._lock:
+            if self._stop is not None and self._stop.is_set():
+                self._end = self._end or Cancelled("stopped")
+            if not self._open and time.monotonic() - self._active_at > self._rules.keys.max_silence_s:
+                self._end = self._end or self._seen_ending() or Ending.HUNG
+            return self._end is not None
+
+    def ending(self, done: Execution) -> Ending:
+        """How the episode has ended, now that its program is gone. Later replies are no longer recorded.
+
+        Raises:
+            JudgeError: the episode gets no verdict, because the model's server has failed or was too slow.
+        """
+        with self._lock:
+            self._end = self._end or self._ending_at_exit(done)
+            if isinstance(self._end, BaseException):
+                raise self._end
+            return self._end
+
+    def _answer(self, incoming: Incoming) -> Outcome:
+        with self._lock:
+            if self._end is not None:
+                return None
+            turn = self.transcript.read(incoming)
+            self._on_change(self.transcript)
+            self._open.append(turn)
+        try:
+            return self._reply_without_broken_call(turn, incoming)
+        finally:
+            with self._lock:
+                self._open = [one for one in self._open if one is not turn]
+                self._active_at = time.monotonic()
+
+    def _reply_without_broken_call(self, turn: Turn, incoming: Incoming) -> Outcome:
+        """No API can pass on a broken call. A server would send an error, after which programs ask again."""
+        for _ in range(_MAX_BROKEN_CALLS):
+            if (number := self._admit(turn)) is None:
+                return None
+            started = time.monotonic()
+            reply = self._ask(self._prompt(turn, incoming.stop), number, turn.is_main)
+            if reply.error is not None:
+                raise JudgeError(reply.error)
+            with self._lock:
+                if self._end is not None:
+                    return None
+                if reply.refusal is not None or reply.finish_reason is FinishReason.CONTEXT:
+                    return self._rejected(turn, incoming, reply)
+                step = self.transcript.add(turn, reply, time.monotonic() - started)
+                self._on_change(self.transcript)
+                if step.aside is None:
+                    self._is_context_full = has_filled_context(step, self._rules.context)
+                if reply.finish_reason is FinishReason.FILTERED and step.aside is None:
+                    self._end = Ending.FILTERED
+                    return None
+            if step.format_error is None:
+                return _passed_on(step, reply, incoming)
+            turn = replace(turn, told=None)
+        self.end(Ending.FORMAT_ERRORS)
+        return None
+
+    def _admit(self, turn: Turn) -> int | None:
+        """The number of the next request to the model; ``None`` if the episode has had its last one."""
+        with self._lock:
+            if self._requests >= self._rules.max_requests:
+                seen = None if turn.is_main else self._seen_ending()  # a program may ask for a title at its end
+                self._end = self._end or seen or Ending.STEP_LIMIT
+            if self._end is not None:
+                return None
+            self._requests += 1
+            return self._requests - 1
+
+    def _prompt(self, turn: Turn, stop: Sequence[str]) -> Prompt:
+        messages = _alternating(turn.messages) if self._rules.alternates else turn.messages
+        # Stop sequences belong to a program's format, and could cut a tool call.
+        stops = () if turn.tools else tuple(one for one in stop[:_MAX_STOPS] if 0 < len(one) <= _MAX_STOP_CHARACTERS)
+        return Prompt("", messages, tools=turn.tools, chat_stop=stops, in_conversation=True)
+
+    def _rejected(self, turn: Turn, incoming: Incoming, reply: Reply) -> Fault | None:
+        if reply.refusal is None:
+            self._is_context_full = True
+            tokens = reply.prompt_tokens or incoming.size // CHARACTERS_PER_TOKEN
+            context = self._rules.context or tokens - 1
+            return ContextFull(max(tokens, context + 1), context)
+        if not turn.is_main:
+            return Fault(HTTPStatus.BAD_REQUEST, "the model's server refuses this request")  # its words may name a key
+        self.refusal = reply.refusal
+        self._end = Ending.REFUSED
+        return None
+
+    def _seen_ending(self) -> Ending | None:
+        """The ending that the requests show, if nothing follows them."""
+        last = self.transcript.last_main_step
+        if self._is_context_full:
+            return Ending.CONTEXT_FULL
+        if last is None or last.calls or not self.transcript.has_tools:  # a call may submit, and any text may be one
+            return None
+        return Ending.FORMAT_ERRORS if last.is_cut else Ending.FINISHED
+
+    def _ending_at_exit(self, done: Execution) -> Ending | JudgeError:
+        if done.killed_by is not None or done.signal is not None:
+            return Ending.CRASHED
+        if any(turn.is_main and bool(turn.tools) == self.transcript.has_tools for turn in self._open):
+            return JudgeError("the agent program gave up while the model worked on a reply; raise its timeout")
+        has_worked = done.exit_code == 0 and self._requests > 0
+        return self._seen_ending() or (Ending.FINISHED if has_worked else Ending.CRASHED)
+
+
+def _passed_on(step: Step, reply: Reply, incoming: Incoming) -> Reply:
+    """A reply as the program gets it. Programs decide by the token counts when to summarise, so none is left out."""
+    calls = tuple(ToolCall(call.id, call.tool_name, call.tool_arguments) for call in step.calls)
+    written = len(step.text) + len(step.reasoning or "") + sum(len(call.encoded_arguments) for call in calls)
+    return replace(
+        reply,
+        text=step.text,
+        reasoning=step.reasoning,
+        tool_calls=calls,
+        prompt_tokens=reply.prompt_tokens or incoming.size // CHARACTERS_PER_TOKEN,
+        n_tokens=reply.n_tokens or written // CHARACTERS_PER_TOKEN,
+    )
+
+
+def _alternating(messages: Sequence[Message]) -> tuple[Message, ...]:
+    """The conversation with each run of the user's messages as one message."""
+    result = list(messages[:1])
+    for before, message in itertools.pairwise(messages):
+        if before.role == message.role == "user":
+            result[-1] = joined(result[-1], message)
+        else:
+            result.append(message)
+    return tuple(result)

@@ -1,0 +1,85 @@
+"""Runs in the sandbox: forwards a loopback port to the bridge's Unix socket, and starts the agent program.
+
+Programs reach a model only over TCP, and the workspace has no network. This script is copied into a directory that
+also has the socket and ``launch.json``. It uses only the standard library.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import socket
+import subprocess
+import sys
+import threading
+from contextlib import suppress
+from pathlib import Path
+
+SOCKET, LAUNCH, TASK, PROGRAMS = "socket", "launch.json", "task.txt", "bin"
+_MAX_ADDRESS_BYTES = 100
+_CHUNK_BYTES = 256 * 1024
+_SIGNALLED = 128  # as a shell reports a signal
+
+
+def main(folder: Path) -> int:
+    """Run the program, and return its exit status."""
+    launch = json.loads((folder / LAUNCH).read_bytes())
+    server = socket.create_server(("127.0.0.1", 0))
+    threading.Thread(target=_accept, args=(server, folder), daemon=True).start()
+
+    url = f"http://127.0.0.1:{server.getsockname()[1]}"
+    env = {**os.environ, **launch["given"], "OPENAI_BASE_URL": f"{url}/v1", "ANTHROPIC_BASE_URL": url}
+    env["HALO_FORGE_TASK"] = str(folder / TASK)
+    env["PATH"] = f"{folder / PROGRAMS}:{env['PATH']}"
+    env |= {name: _expanded(value, env) for name, value in launch["env"].items()}
+    for name, content in launch["files"].items():
+        path = Path(name).expanduser()
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(_expanded(content, env), encoding="utf-8")
+
+    status = subprocess.run(["/bin/bash", "-c", "--", launch["command"], "bash"], env=env, check=False).returncode
+    return status if status >= 0 else _SIGNALLED - status
+
+
+def _expanded(text: str, env: dict[str, str]) -> str:
+    return re.sub(r"\$\{(\w+)\}", lambda found: env.get(found[1], found[0]), text)
+
+
+def _accept(server: socket.socket, folder: Path) -> None:
+    address = str(folder / SOCKET)
+    if len(os.fsencode(address)) > _MAX_ADDRESS_BYTES:  # without a sandbox, the folder has its real path
+        address = f"/proc/self/fd/{os.open(folder, os.O_PATH)}/{SOCKET}"
+    while True:
+        with suppress(OSError, RuntimeError):  # the model's commands may have used up all files or threads
+            client, _ = server.accept()
+            threading.Thread(target=_forward, args=(client, address), daemon=True).start()
+
+
+def _forward(client: socket.socket, address: str) -> None:
+    with client, socket.socket(socket.AF_UNIX) as bridge, suppress(OSError, RuntimeError):
+        client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        bridge.connect(address)
+        request = threading.Thread(target=_copy, args=(client, bridge), daemon=True)
+        request.start()
+        _copy(bridge, client)
+        request.join()
+
+
+def _copy(source: socket.socket, target: socket.socket) -> None:
+    while chunk := _received(source):
+        with suppress(OSError):  # the rest of a refused request is dropped, so that its client gets to read the error
+            target.sendall(chunk)
+    with suppress(OSError):
+        target.shutdown(socket.SHUT_WR)
+
+
+def _received(source: socket.socket) -> bytes:
+    try:
+        return source.recv(_CHUNK_BYTES)
+    except OSError:
+        return b""
+
+
+if __name__ == "__main__":
+    sys.exit(main(Path(sys.argv[1])))

@@ -1,0 +1,156 @@
+"""An agent program as a `halo_forge.solvers.base.Solver`: it tests the program and the engine, and plays episodes."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import threading
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+
+from halo_forge.episode import Ending, EpisodeProgress
+from halo_forge.errors import JudgeError, ToolchainError
+from halo_forge.models.base import Engine, Sampler, SamplingSettings, capabilities, sample_seed
+from halo_forge.models.messages import Prompt, Reply, Request
+from halo_forge.models.wire.served.base import Incoming
+from halo_forge.solvers.agent import probe
+from halo_forge.solvers.agent.lanes import Ask, Lanes
+from halo_forge.solvers.agent.loop import Workspaces, sample_of, step_seed
+from halo_forge.solvers.agent.solver import conversing, watching_cache
+from halo_forge.solvers.base import AgentSettings, Session
+from halo_forge.solvers.program.check import WORKSPACE, check_program, context_warning
+from halo_forge.solvers.program.definition import Program
+from halo_forge.solvers.program.installation import Installation
+from halo_forge.solvers.program.launch import Launcher, last_words
+from halo_forge.solvers.program.referee import Referee, Rules
+from halo_forge.solvers.program.transcript import Transcript
+from halo_forge.store.steps import StepLog
+from halo_forge.types import Answer, Execution, FinishReason, KilledBy, Problem, Sample, SampleForm
+
+_log = logging.getLogger(__name__)
+
+_LANES_PER_WORKER = 2  # unless --concurrency says more. A program takes up to 1 GB, and times its commands by the clock
+_OWN_COMMAND_S = 60.0  # no command but the program is run
+_LIMITS = {
+    KilledBy.MEMORY: "it used too much memory",
+    KilledBy.OUTPUT: "it printed too much",
+    KilledBy.FILES: "it filled the disk",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class ProgramSolver:
+    """Lets the model work in `program`, within the limits of `agent`."""
+
+    program: Program
+    installation: Installation
+    agent: AgentSettings
+
+    def sampling(self, settings: SamplingSettings) -> SamplingSettings:
+        has_tools = self.program.keys.shell_tool is not None
+        return replace(settings, needs_chat="--agent-program", reuses_prompts=True, offers_tools=has_tools)
+
+    def check(self, model: Engine | Sampler, workspaces: Callable[[], Workspaces]) -> list[str]:
+        engine = conversing(model)
+        launcher = Launcher(self.program, self.installation, probe.stated_context(engine))
+        first = self._first_request(launcher, engine, workspaces())
+        warning = context_warning(self.program.name, first, launcher.context)
+        return [] if warning is None else [warning]
+
+    @contextlib.contextmanager
+    def open(self, model: Engine | Sampler, session: Session) -> Iterator[Sampler]:
+        engine = conversing(model)
+        workspaces = session.workspaces()
+        launcher = Launcher(self.program, self.installation, probe.check_context(engine, session.cancel))
+        first = self._first_request(launcher, engine, workspaces)
+        if (warning := context_warning(self.program.name, first, launcher.context)) is not None:
+            _log.warning("%s", warning)
+        assert self.agent.max_steps is not None
+        rules = Rules(self.program.keys, self.agent.max_steps, launcher.context)
+        if first.tools:
+            probe.check_tool_calls(engine, session.cancel)
+            rules = replace(rules, alternates=probe.needs_alternating_turns(engine, session.cancel))
+
+        slots = capabilities(engine).lanes
+        lanes = min(slots, session.concurrency or _LANES_PER_WORKER * session.workers, session.samples)
+        # Side conversations get slots of their own if there are enough, so that the main ones stay in the cache.
+        side_offset = lanes if 2 * lanes <= slots else 0
+        store = session.store
+        is_new_run = not (store.judged_keys or store.waiting_keys)
+        # Steps are stored only for those who watch. A program can't be resumed, so an unfinished episode starts again.
+        with contextlib.closing(StepLog(store.files.steps, lambda key: True)) as log:
+            player = _Player(launcher, rules, engine.settings, workspaces, log, side_offset, session.on_episode)
+            yield Lanes(
+                engine, player.play, lanes, watching_cache(engine, session), is_new_run=is_new_run, stop=player.stop
+            )
+
+    def _first_request(self, launcher: Launcher, engine: Engine, workspaces: Workspaces) -> Incoming:
+        if self.program.keys.shell_tool is not None:
+            probe.tool_advice(engine, has_text_format=False)
+        try:
+            return check_program(launcher, workspaces, engine.settings.max_total_tokens)
+        except JudgeError as error:
+            raise ToolchainError(f"{self.program.option} could not be tried: {error}") from error
+
+
+class _Player:
+    """Plays the episodes of a run.
+
+    Attributes:
+        stop: once it is set, the programs are stopped.
+    """
+
+    def __init__(
+        self,
+        launcher: Launcher,
+        rules: Rules,
+        settings: SamplingSettings,
+        workspaces: Workspaces,
+        log: StepLog,
+        side_offset: int,
+        on_progress: Callable[[EpisodeProgress], None],
+    ) -> None:
+        self.stop = threading.Event()
+        self._launcher = launcher
+        self._rules = rules
+        self._settings = settings
+        self._workspaces = workspaces
+        self._log = log
+        self._side_offset = side_offset
+        self._on_progress = on_progress
+
+    def play(self, ask: Ask, problem: Problem, index: int, lane: int) -> Sample:
+        """Play an episode. If the server or the sandbox fails, the sample has only an error."""
+        seed = sample_seed(self._settings.seed, problem, index)
+
+        def ask_model(prompt: Prompt, number: int, is_main: bool) -> Reply:
+            own_lane = lane if is_main else lane + self._side_offset
+            own = replace(prompt, id=problem.id, seed=step_seed(seed, number), sampling=problem.sampling, lane=own_lane)
+            return ask(Request(own, index))
+
+        def record(transcript: Transcript) -> None:
+            for number in transcript.take_changes():
+                self._log.add(problem, index, number, transcript.steps[number])
+            self._on_progress(EpisodeProgress.of(problem.id, index, transcript.steps))
+
+        referee = Referee(self._rules, ask_model, record, self.stop)
+        record(referee.transcript)
+        try:
+            with self._workspaces.open(problem, WORKSPACE, {}, _OWN_COMMAND_S) as shell:
+                task, max_tokens = self._workspaces.task(problem), self._settings.of(problem).max_total_tokens
+                done = self._launcher.run(shell.workspace, task, max_tokens, referee)
+                ending = referee.ending(done)
+                answer = shell.answer()
+        except JudgeError as error:
+            referee.end(error)
+            unfinished = sample_of(problem, index, seed, referee.transcript.episode(), Answer("", SampleForm.PATCH))
+            return replace(unfinished, finish_reason=FinishReason.ERROR, error=str(error))
+        episode = replace(referee.transcript.episode(), ending=ending, last_words=_last_words(ending, done))
+        return replace(sample_of(problem, index, seed, episode, answer), refusal=referee.refusal)
+
+
+def _last_words(ending: Ending, done: Execution) -> str | None:
+    if ending not in (Ending.CRASHED, Ending.HUNG):
+        return None
+    how = f"exit status {done.exit_code}" if done.killed_by is None else _LIMITS.get(done.killed_by)
+    return ": ".join(filter(None, (how, last_words(done.stdout.decode(errors="replace"))))) or None

@@ -1,0 +1,88 @@
+"""The shipped agent programs themselves, with a scripted model. A program that is not on PATH is skipped."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import halo_forge as hf
+from halo_forge.solvers.program.definition import read_program, shipped_programs
+from support import container
+from support.agents import FIX, is_probe, project
+from support.programs import SUBMIT, SUMMARY, in_order, reply, shell, tool
+from support.serving import Body, serving
+
+pytestmark = pytest.mark.slow
+
+CONTEXT = 64_000
+THOUGHT = "The factor is missing."
+FILE, WRONG, RIGHT = "/workspace/twice.py", "n - n + 1", "2 * n"
+PATCH = f"*** Begin Patch\n*** Update File: twice.py\n@@\n-    return {WRONG}\n+    return {RIGHT}\n*** End Patch"
+EDITS: dict[str, tuple[Body, Body]] = {
+    "claude-code": (tool("Read", file_path=FILE), tool("Edit", file_path=FILE, old_string=WRONG, new_string=RIGHT)),
+    "codex": (shell("codex", "cat twice.py"), shell("codex", f"apply_patch <<'END'\n{PATCH}\nEND")),
+    "mini-swe-agent": (shell("mini-swe-agent", "cat twice.py"), shell("mini-swe-agent", FIX)),
+    "opencode": (tool("read", filePath=FILE), tool("edit", filePath=FILE, oldString=WRONG, newString=RIGHT)),
+    "pi": (tool("read", path=FILE), tool("edit", path=FILE, edits=[{"oldText": WRONG, "newText": RIGHT}])),
+    "qwen-code": (tool("read_file", file_path=FILE), tool("edit", file_path=FILE, old_string=WRONG, new_string=RIGHT)),
+}
+"""How each program reads a file, and edits it."""
+
+
+@pytest.fixture(params=shipped_programs())
+def program(request: pytest.FixtureRequest) -> str:
+    keys = read_program(request.param).keys
+    if not all(map(shutil.which, keys.needs or ())):
+        pytest.skip(f"an agent program is not installed ({keys.install})")
+    return str(request.param)
+
+
+def test_a_program_edits_keeps_thinking_and_summarises_a_full_context(program: str, tmp_path: Path) -> None:
+    read, edit = EDITS[program]
+    long_output = shell(program, "seq -f 'line %30g of a long output' 900")
+    summarises = program != "mini-swe-agent"
+    replies = [
+        reply("I read the file.", read, thinking=THOUGHT),
+        reply("I fix it.", edit),
+        reply("", long_output),
+        reply("", long_output),
+        reply("", shell(program, "true"), prompt_tokens=CONTEXT - 1500),
+        reply("", shell(program, "echo checked")),
+        reply("Done.") if summarises else reply("", shell(program, SUBMIT)),
+    ]
+    with serving(in_order(replies), context=CONTEXT) as server:
+        result = hf.run(server.url, [project("a")], agent_program=program, output=tmp_path / "r.json")
+    (sample,) = map(json.loads, (tmp_path / "r.samples.jsonl").read_text().splitlines())
+    episode = sample["episode"]
+    asked = [one.body for one in server.asked if not is_probe(one.body)]
+
+    assert (sample["outcome"], episode["ending"], episode.get("left_out")) == ("accepted", "finished", None)
+    assert WRONG in episode["steps"][0]["calls"][0]["output"]
+    assert [message.get("reasoning_content") for message in asked[1]["messages"]].count(THOUGHT) == 1
+    assert [message["role"] for message in asked[-1]["messages"]].count("system") == 1
+    assert len(episode["steps"]) == len(asked)
+    assert {step["aside"] for step in episode["steps"] if "aside" in step} == ({"summary"} if summarises else set())
+    assert sum("aside" not in step for step in episode["steps"]) == len(replies)
+    assert (SUMMARY in json.dumps(asked[-1]["messages"])) == summarises
+    assert result.setting("sampling", "agent", "program_version")[0].isdigit()
+
+
+def test_a_program_passes_the_check_with_the_rights_of_a_container(program: str) -> None:
+    if (why_not := container.why_not()) is not None:
+        pytest.skip(why_not)
+    if any(Path(str(shutil.which(name))).resolve().is_relative_to("/tmp") for name in read_program(program).keys.needs):
+        pytest.skip("the container has an empty /tmp, and the program is installed there")
+    script = (
+        "import sys; sys.path.insert(0, 'tests'); import halo_forge as hf\n"
+        "from support.agents import project; from support.serving import serving\n"
+        "with serving() as server:\n"
+        f"    hf.run(server.url, [project('a')], agent_program={program!r}, output='/tmp/r.json', dry_run=True)"
+    )
+    command = container.in_container("root", sys.executable, "-c", script)
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr

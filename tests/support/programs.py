@@ -1,0 +1,63 @@
+"""A scripted model for real agent programs, which each have their own tools."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+
+from halo_forge.solvers.program.definition import read_program
+from support.agents import bash, call, is_probe, said
+from support.serving import Act, Body, delta, stream
+
+SUMMARY = "The function twice is fixed, and only the last check is left."
+SUBMIT = "echo COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
+_ASKS_FOR_SUMMARY = re.compile(r"summar(?:y|ize)|state_snapshot", re.IGNORECASE)
+# What makes each shell tool wait for a long command.
+_PATIENCE = {
+    "claude-code": {"timeout": 600_000},
+    "codex": {"yield_time_ms": 600_000, "login": False},
+    "opencode": {"timeout": 600_000, "description": "Run a command"},
+    "qwen-code": {"timeout": 600_000, "is_background": False},
+}
+
+
+def tool(name: str, **arguments: object) -> Body:
+    """A call of any tool."""
+    return call(json.dumps(arguments), name)
+
+
+def shell(program: str, command: str) -> Body:
+    """A call of a shipped program's shell tool."""
+    keys = read_program(program).keys
+    return tool(str(keys.shell_tool), **{keys.shell_argument: command}, **_PATIENCE.get(program, {}))
+
+
+def reply(text: str, *calls: Body, thinking: str = "", prompt_tokens: int = 100, after_s: float = 0.0) -> Act:
+    """A streamed reply, with thinking as llama-server sends it."""
+    events = [delta(reasoning_content=thinking)] if thinking else []
+    events += [delta(content=text), *(delta(tool_calls=[{"index": at, **one}]) for at, one in enumerate(calls))]
+    usage = {"prompt_tokens": prompt_tokens, "completion_tokens": 7}
+    events += [delta("tool_calls" if calls else "stop"), {"choices": [], "usage": usage}]
+    return replace(stream(*events), after_s=after_s)
+
+
+def in_order(replies: Iterable[Act]) -> Callable[[int, Body], Act]:
+    """The rule of a server for one episode: the replies one after another, and a summary whenever one is asked for."""
+    remaining = iter(replies)
+
+    def act(number: int, body: Body) -> Act:
+        if is_probe(body):
+            return said("", bash("true"))
+        if "tools" not in body or _asks_for_summary(body["messages"]):
+            return reply(f"<summary><state_snapshot>\n{SUMMARY}\n</state_snapshot></summary>", prompt_tokens=50_000)
+        return next(remaining, said())
+
+    return act
+
+
+def _asks_for_summary(messages: list[Body]) -> bool:
+    if SUMMARY in json.dumps(messages) or all(message["role"] != "assistant" for message in messages):
+        return False
+    return messages[-1]["role"] == "user" and _ASKS_FOR_SUMMARY.search(messages[-1]["content"]) is not None
