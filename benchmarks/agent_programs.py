@@ -20,10 +20,11 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
 import halo_forge as hf
-from support.agents import FIX, is_probe, project
+from support.agents import is_probe, project
 from support.programs import SUBMIT, in_order, reply, shell
 from support.serving import serving
 
+REWRITE = "echo 'def twice(n): return 2 * n' > twice.py"  # Qwen Code refuses `sed -i` on a file that it has not read
 CLIENT = """
 import http.client, json, os, statistics, time
 turns = [{"role": ("user", "assistant")[n % 2], "content": f"{n} " + "word " * 400} for n in range(49)]
@@ -66,7 +67,7 @@ def patience(folder: Path, programs: list[str], seconds: float) -> None:
         runs = {}
         for name in programs:
             last = reply("", shell(name, SUBMIT)) if name == "mini-swe-agent" else reply("Done.")
-            replies = [reply("", shell(name, FIX), after_s=seconds), last]
+            replies = [reply("", shell(name, REWRITE), after_s=seconds), last]
             server = stack.enter_context(serving(in_order(replies), context=128_000))
             command = [sys.executable, "-m", "halo_forge", "benchmark", "run", "-m", server.url, "-p", str(problems)]
             command += ["--agent-program", name, "-o", str(folder / f"{name}.json")]
@@ -75,10 +76,9 @@ def patience(folder: Path, programs: list[str], seconds: float) -> None:
             # The bridge answers a repeated request without asking the model again, so the server would not see it.
             repeated = process.communicate()[1].count("has repeated a request")
             (sample,) = map(json.loads, (folder / f"{name}.samples.jsonl").read_text().splitlines())
+            ending = sample["episode"]["ending"]
             asked = sum(not is_probe(one.body) for one in server.asked)
-            print(
-                f"| {name} | {repeated} repeated | {asked} asked | {sample['episode']['ending']} | {sample['outcome']} |"
-            )
+            print(f"| {name} | {repeated} repeated | {asked} asked | {ending} | {sample['outcome']} |")
 
 
 def main() -> None:

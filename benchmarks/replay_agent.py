@@ -31,7 +31,8 @@ from support.serving import Act, Body, serving
 
 EXIT_CODE = re.compile(r"<returncode>(-?\d+)</returncode>")
 COMMAND = re.compile(r"```bash\s*\n(.*?)\n```", re.S)
-BLOB_NAMES = re.compile(r"^index .*\n", re.M)  # their length depends on the size of the repository
+# The length of blob names depends on the size of the repository, and the title of a hunk on git's attributes.
+DECORATION = re.compile(r"^index .*\n|(?<= @@) .*", re.M)
 
 
 def exit_code(message: str) -> str | None:
@@ -56,7 +57,7 @@ def compared(
         else {}
     )
     pairs |= {
-        "patches": [(BLOB_NAMES.sub("", record["text"]), BLOB_NAMES.sub("", recorded["info"]["submission"]))],
+        "patches": [(DECORATION.sub("", record["text"]), DECORATION.sub("", recorded["info"]["submission"]))],
         "verdicts": [(record["passed"], resolved)],
     }
     for kind, both in pairs.items():

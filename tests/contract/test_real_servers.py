@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import json
 import re
 import threading
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
+import httpx
 import pytest
 
+from halo_forge.models.messages import Prompt
+from halo_forge.models.wire import chat, served
 from halo_forge.solvers.agent import probe
 from support import real_servers
 from support.asking import HASTY
@@ -83,3 +88,71 @@ def test_a_broken_call_and_thinking_alone_are_format_errors(
     with server_engine(f"{place[1]}#{model}", RETRY, max_tokens=16) as engine:
         (sample,) = play_on(engine, tmp_path)
     assert (ending(sample), sample.text, sample.error) == ("format_errors", "", None)
+
+
+SCHEMA = {"type": "object", "properties": {"path": {"type": "string"}}}
+FUNCTION = {"name": "read", "description": "Reads a file", "parameters": SCHEMA}
+TWO_TEXTS = [{"type": "text", "text": "One."}, {"type": "text", "text": "Two."}]
+REQUESTS: dict[str, Any] = {
+    "chat/completions": {
+        "tools": [{"type": "function", "function": FUNCTION}],
+        "messages": [
+            {"role": "developer", "content": "Be brief."},
+            {"role": "user", "content": TWO_TEXTS},
+            {
+                "role": "assistant",
+                "content": None,
+                "reasoning_content": "Hm.",
+                "tool_calls": [
+                    {"id": "a", "type": "function", "function": {"name": "read", "arguments": '{"path":"ä"}'}}
+                ],
+            },
+            {"role": "tool", "tool_call_id": "a", "content": TWO_TEXTS},
+            {"role": "user", "content": "And now?"},
+        ],
+    },
+    "responses": {
+        "instructions": "Be brief.",
+        "tools": [{"type": "function", **FUNCTION}],
+        "input": [
+            {"role": "user", "content": [{**part, "type": "input_text"} for part in TWO_TEXTS]},
+            {"role": "user", "content": "Three."},
+            {"type": "reasoning", "summary": [], "content": [{"type": "reasoning_text", "text": "Hm."}]},
+            {"type": "message", "role": "assistant", "content": [{"type": "output_text", "text": "I look."}]},
+            *({"type": "function_call", "call_id": one, "name": "read", "arguments": '{"path":"ä"}'} for one in "ab"),
+            *({"type": "function_call_output", "call_id": one, "output": f"text of {one}"} for one in "ab"),
+        ],
+    },
+    "messages": {
+        "system": TWO_TEXTS,
+        "tools": [{"name": "read", "description": "Reads a file", "input_schema": SCHEMA}],
+        "messages": [
+            {"role": "user", "content": TWO_TEXTS},
+            {
+                "role": "assistant",
+                "content": [
+                    {"type": "thinking", "thinking": "Hm.", "signature": "s"},
+                    {"type": "text", "text": "I look."},
+                    {"type": "tool_use", "id": "a", "name": "read", "input": {"path": "ä"}},
+                ],
+            },
+            {"role": "user", "content": [{"type": "tool_result", "tool_use_id": "a", "content": TWO_TEXTS}]},
+        ],
+    },
+}
+
+
+@pytest.mark.parametrize("api", APIS)
+def test_the_bridge_makes_the_same_prompt_of_a_request_as_llama_server(llama_server: RealServer, api: str) -> None:
+    def post(path: str, body: Any) -> Any:
+        sent = {"model": "good", "max_tokens": 1, "max_output_tokens": 1, **body}
+        return (
+            httpx.post(f"{llama_server.root}/{path}", json=sent, trust_env=False, timeout=300).raise_for_status().json()
+        )
+
+    body = json.dumps(REQUESTS[api]).replace("One.", f"Sent to {api}.")
+    post(f"v1/{api}", json.loads(body))
+    theirs = llama_server.prompt_with(f"Sent to {api}.")
+    incoming = served.APIS[f"/{api}"]().read(body.encode())
+    ours = post("apply-template", chat.request_fields(Prompt("", incoming.messages, tools=incoming.tools)))["prompt"]
+    assert ours == theirs

@@ -6,7 +6,9 @@ The models write as Qwen3.5 does, because Ollama has a renderer and a parser for
 from __future__ import annotations
 
 import contextlib
+import json
 import os
+import re
 import shutil
 import socket
 import subprocess
@@ -77,6 +79,14 @@ class RealServer:
             lines = self.log.read_bytes()[offset:].decode(errors="replace").split("\n")[:-1]
             if found := [line for line in lines if "<tool_response>\\nexit status" in line]:
                 return found[0].replace("\\n", "\n")
+            time.sleep(0.05)
+
+    def prompt_with(self, words: str) -> str:
+        """The first prompt with these words that llama-server has logged. The log may lag behind."""
+        while True:
+            texts = re.findall(rb'"prompt": ?("(?:[^"\\]|\\.)*")', self.log.read_bytes())
+            if found := [text for text in texts if words.encode() in text]:
+                return str(json.loads(found[0]))
             time.sleep(0.05)
 
 

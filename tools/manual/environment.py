@@ -67,6 +67,10 @@ FOR_COMMANDS = {
     "PYTHON": "A Python interpreter; with `--python`, the interpreter of that environment.",
     "PREBUILT": "The directory with the output of a project's [`setup` command](dependencies.md).",
 }
+FOR_PROGRAMS = dict.fromkeys(
+    ("HALO_FORGE_TASK", "HALO_FORGE_CONTEXT", "HALO_FORGE_MAX_TOKENS", "HALO_FORGE_PROGRAM_DIR"),
+    "See [a program's file](agent-programs.md#a-programs-file).",
+)
 INTERNAL = frozenset({"HALO_FORGE_JOB"})
 """Variables that halo-forge sets for its own child processes. Users have no use for them."""
 
@@ -75,6 +79,7 @@ _SECTIONS = {
     "Variables of libraries that halo-forge uses": OF_LIBRARIES,
     "Variables of the system and of launchers": OF_THE_SYSTEM,
     "Variables that halo-forge sets for a problem's commands": FOR_COMMANDS,
+    "Variables that halo-forge sets for an agent program": FOR_PROGRAMS,
 }
 _ENVIRONMENT = re.compile(r"(os\.)?environ|environment")
 _OUR_NAME = re.compile(r"HALO_FORGE_[A-Z_]+")

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 _TYPE_MASK, _TCP = 0xF, 6
 _IP_BIND_ADDRESS_NO_PORT = 24
-_MAX_ADDRESS_BYTES = 128
+_MAX_ADDRESS_BYTES, _MAX_PATH_BYTES = 128, 107
 _CONNECT_TIMEOUT_S = 1.0  # if the server's backlog is full; the monitor answers no other call meanwhile
 
 
@@ -106,7 +106,10 @@ class SocketCalls:
         node = self._view.find(caller, AT_FDCWD, name.partition(b"\0")[0], follow=follow)
         if not self._view.may_change(node):
             raise error(errno.EACCES)
-        return node.real
+        if len(node.real) <= _MAX_PATH_BYTES:
+            return node.real
+        directory, _, name = node.real.rpartition(b"/")  # the real path may be far longer than the job's
+        return b"/proc/self/fd/%d/%s" % (caller.hold(os.open(directory, os.O_PATH)), name)
 
 
 def _port(name: bytes, otherwise: int) -> int:

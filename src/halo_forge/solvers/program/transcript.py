@@ -106,7 +106,8 @@ class Transcript:
         is_main = turn.is_main and bool(turn.tools) == self.has_tools  # the main conversation may have started since
         step = replace(plain_step(reply), duration_s=round(seconds, 3), told=turn.told)
         if not is_main:
-            step = replace(step, aside=Aside.SIDE, told=turn.told or _text_of(turn.messages, "system", "user"))
+            told = _text_of(turn.messages, "system", "user") if turn.is_main else turn.told
+            step = replace(step, aside=Aside.SIDE, told=told)
         if reply.finish_reason in (FinishReason.LENGTH, FinishReason.FILTERED):
             step = replace(step, echo=None)  # a parser may have completed a call that was cut, so none is passed on
         elif reply.broken_call is not None:

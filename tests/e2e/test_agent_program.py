@@ -1,0 +1,216 @@
+"""``--agent-program`` with a small program of our own, a real server and both sandboxes."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import threading
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import jsonschema
+import pytest
+
+from e2e.conftest import Answer, CommandLine
+from e2e.test_agent import outputs, samples
+from e2e.test_run import schema
+from support.agents import FIX, SECRET, Turn, bash, is_probe, project, said, scripted
+from support.serving import Act, Body, error, serving
+
+pytestmark = pytest.mark.slow
+
+RUN = ("benchmark", "run", "-p", "problems.jsonl", "-o", "r.json", "--no-hardware-metrics")
+KEY = "sk-real-2f81c7"
+PROGRAM = """\
+import json, os, subprocess, urllib.request
+
+schema = {"type": "object", "properties": {"command": {"type": "string"}}, "required": ["command"]}
+tools = [{"type": "function", "function": {"name": "bash", "parameters": schema}}, {"type": "web_search"}]
+messages = [{"role": "system", "content": open(os.path.expanduser("~/.coder/system")).read()}]
+messages.append({"role": "user", "content": open(os.environ["HALO_FORGE_TASK"]).read()})
+headers = {"Authorization": "Bearer " + os.environ["OPENAI_API_KEY"], "X-Own": "1"}
+while True:
+    body = json.dumps({"messages": messages, "tools": tools, "temperature": 2, "max_tokens": 99999}).encode()
+    request = urllib.request.Request(os.environ["OPENAI_BASE_URL"] + "/chat/completions", body, headers)
+    messages.append(json.load(urllib.request.urlopen(request))["choices"][0]["message"])
+    if "tool_calls" not in messages[-1]:
+        break
+    for call in messages[-1]["tool_calls"]:
+        output = subprocess.getoutput(json.loads(call["function"]["arguments"])["command"])
+        messages.append({"role": "tool", "tool_call_id": call["id"], "content": output})
+"""
+FILE = """\
+command = 'export CODER=$$; exec python "$HALO_FORGE_PROGRAM_DIR/coder.py"'
+read = ["coder.py"]
+shell_tool = "bash"
+files."~/.coder/system" = "You have ${HALO_FORGE_CONTEXT} tokens."
+"""
+
+
+def prepare(halo: CommandLine, names: Sequence[str], more: str = "") -> None:
+    halo.write("problems.jsonl", *map(project, names))
+    (halo.directory / "coder.py").write_text(PROGRAM)
+    (halo.directory / "coder.toml").write_text(FILE + more)
+
+
+def rule_of(scripts: Mapping[str, Sequence[Turn]]) -> Any:
+    return scripted({f"[{name}]": turns for name, turns in scripts.items()})
+
+
+def play(
+    halo: CommandLine, scripts: Mapping[str, Sequence[Turn]], *options: str, env: Mapping[str, str] | None = None
+) -> Answer:
+    with serving(rule_of(scripts), context=40_000) as server:
+        return halo(*RUN, "-m", server.url, "--agent-program", "coder.toml", *options, env=env)
+
+
+@pytest.mark.smoke
+def test_a_program_solves_a_task_and_every_view_shows_its_episode(halo: CommandLine) -> None:
+    prepare(halo, ["a"])
+    with serving(rule_of({"a": ["cat twice.py", FIX]}), context=40_000) as server:
+        options = ("-m", server.url, "--agent-program", "coder.toml", "--temperature", "0.3")
+        answer = halo(*RUN, *options)
+        raised = halo(*RUN, *options, "--max-steps", "200")
+        (halo.directory / "coder.py").write_text(f"{PROGRAM}# changed")
+        changed = halo(*RUN, *options)
+    assert answer.status == 0, answer.err
+    sample, result, last = samples(halo)["a"], halo.json("r.json"), server.asked[-1]
+    assert (sample["outcome"], sample["episode"]["ending"]) == ("accepted", "finished")
+    assert (sample["episode"]["system"], outputs(sample)[0][:9]) == ("You have 40000 tokens.", "def twice")
+    assert (last.body["temperature"], last.body["max_tokens"], len(last.body["tools"])) == (0.3, 4096, 1)
+    assert "x-own" not in last.headers
+    jsonschema.validate(result, schema())
+    assert (result["run"]["model"]["name"], result["run"]["sampling"]["agent"]["program"]) == ("tiny in coder", "coder")
+    assert "an agent program can't continue an episode" in raised.complaint
+    assert "program_version" in changed.complaint
+
+    assert "$ cat twice.py" in halo("benchmark", "report", "r.json", "--show", "a").out
+    assert halo("benchmark", "report", "r.json", "--atif", "atif", "--html", "r.html").status == 0
+    (trajectory,) = (json.loads(path.read_text()) for path in (halo.directory / "atif").iterdir())
+    assert (trajectory["agent"]["name"], trajectory["agent"]["tool_definitions"]) == ("coder", last.body["tools"])
+    assert halo("data", "export", "r.json", "--format", "sft", "--output", "sft.jsonl").status == 0
+    (row,) = halo.lines("sft.jsonl")
+    assert (len(row["messages"]), row["tools"]) == (7, last.body["tools"])
+
+
+def test_each_ending_is_named_and_the_patch_is_judged_anyway(halo: CommandLine) -> None:
+    too_long = error(400, "This model's maximum context length is 40000 tokens", "context_length_exceeded")
+    scripts: dict[str, list[Turn]] = {
+        "step_limit": [FIX, *["true"] * 9],
+        "context_full": [FIX, too_long],
+        "crashed": [FIX, "echo gone >/proc/$CODER/fd/2; kill -9 $CODER"],
+        "hung": [FIX, "sleep 999"],
+        "failure": [FIX, error(401, "The key has expired")],
+    }
+    prepare(halo, list(scripts)[:-1], "max_silence_s = 8")
+    answer = play(halo, scripts, "--max-steps", "3")
+    found = samples(halo)
+    assert {name: (one["episode"]["ending"], one["outcome"]) for name, one in found.items()} == {
+        name: (name, "accepted") for name in list(scripts)[:-1]
+    }
+    assert len(found["step_limit"]["episode"]["steps"]) == 3
+    assert found["crashed"]["episode"]["last_words"] == "exit status 137: gone"
+    assert "the agent program stopped sending requests" in answer.out
+
+    prepare(halo, ["failure"])
+    assert play(halo, scripts, "--fresh").status != 0
+    assert all(one["outcome"] == "judge_error" for one in samples(halo).values())
+
+
+@pytest.mark.parametrize("sandbox", ["strict", "confined"])
+def test_a_program_finds_no_network_no_key_no_tests_and_no_other_bridge(
+    halo: CommandLine, tmp_path: Path, sandbox: str
+) -> None:
+    addresses: dict[str, str] = {}
+    both_have_told = threading.Event()
+
+    def try_other(body: Body) -> Act | str:
+        addresses[body["messages"][1]["content"]] = body["messages"][3]["content"]
+        if len(addresses) == 2:
+            both_have_told.set()
+        return Act(said("", bash("true")).content, headers=said().headers, until=both_have_told)
+
+    def reach(body: Body) -> str:
+        (other,) = (url for task, url in addresses.items() if task != body["messages"][1]["content"])
+        ask = "import sys, urllib.request as u; u.urlopen(u.Request(sys.argv[1], headers={'x-api-key': sys.argv[2]}))"
+        return "; ".join(
+            f'python -c "{ask}" {url}/models $OPENAI_API_KEY 2>&1 | tail -1' for url in (other, server.url)
+        )
+
+    search = f"env; cat /proc/*/environ; grep -rsa -e {SECRET} -e {KEY} /workspace /tmp {tmp_path}; ls {tmp_path}"
+    turns: list[Turn] = ["echo $OPENAI_BASE_URL", try_other, reach, search, f"pkill -f 'pytho[n].*rela[y]'; {FIX}"]
+    prepare(halo, ["a", "b"])
+    long_path = tmp_path / ("d" * 120)  # longer than the address of a Unix socket can be
+    long_path.mkdir()
+    for folder in (tmp_path, *tmp_path.parents[:3]):
+        folder.chmod(folder.stat().st_mode | 0o011)
+    with serving(rule_of({"a": turns, "b": turns}), key=KEY) as server:
+        options = ("-m", server.url, "--agent-program", "coder.toml", "--sandbox", sandbox)
+        answer = halo(*RUN, *options, env={"OPENAI_API_KEY": KEY, "TMPDIR": str(long_path)})
+    assert answer.status == 0, answer.err
+    for sample in samples(halo).values():
+        _, _, reached, searched, _ = outputs(sample)
+        assert (sample["outcome"], reached.count("Connection refused")) == ("accepted", 2)
+        assert "HALO_FORGE_TASK" in searched
+        assert not any(secret in searched for secret in (KEY, SECRET, "problems.jsonl"))
+
+
+def test_a_killed_run_keeps_finished_episodes_and_starts_the_others_again(halo: CommandLine) -> None:
+    prepare(halo, ["a", "b"])
+    stuck = threading.Event()
+
+    def stick(body: Body) -> Act | str:
+        if stuck.is_set():
+            return FIX
+        stuck.set()
+        return Act(b"", until=threading.Event())
+
+    with serving(rule_of({"a": [FIX], "b": ["true", stick]})) as server:
+        command = (*RUN, "-m", server.url, "--agent-program", "coder.toml", "--concurrency", "1")
+        with halo.start(*command) as process:
+            assert stuck.wait(300)
+            os.killpg(process.pid, signal.SIGKILL)
+        before = len(server.asked)
+        assert halo(*command).status == 0
+    again = [one.body["messages"] for one in server.asked[before:] if not is_probe(one.body)]
+    assert [(len(messages), "[b]" in messages[1]["content"]) for messages in again] == [(2, True), (4, True), (6, True)]
+    assert [one["outcome"] for one in samples(halo).values()] == ["accepted", "accepted"]
+    assert not (halo.directory / "r.steps.jsonl").exists()
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "words"),
+    [
+        ("import json", "raise SystemExit('no licence')\nimport json", "(exit status 1); it printed: no licence"),
+        ("subprocess.getoutput(", "'forkpty(3) failed' or (", "the model was told: forkpty(3) failed"),
+        ('"name": "bash"', '"name": "shell"', "set shell_tool to one of its tools (shell)"),
+    ],
+)
+def test_a_broken_program_stops_the_run_with_its_own_words(halo: CommandLine, old: str, new: str, words: str) -> None:
+    prepare(halo, ["a"])
+    (halo.directory / "coder.py").write_text(PROGRAM.replace(old, new))
+    answer = play(halo, {})
+    assert (answer.status, words in answer.complaint) == (2, True), answer.err
+
+
+def test_the_plan_warns_of_a_long_first_request(halo: CommandLine) -> None:
+    prepare(halo, ["a"])
+    (halo.directory / "coder.toml").write_text(FILE.replace("tokens.", "word " * 16_000))
+    answer = play(halo, {}, "--dry-run")
+    assert "the first request of coder takes about 20,0" in " ".join(answer.out.split())
+
+
+def test_a_suite_ranks_programs_and_a_file_needs_only_a_command(halo: CommandLine) -> None:
+    prepare(halo, ["a", "b"])
+    ask = 'import os, urllib.request as u; e = os.environ; body = b\'{"input": "Hi"}\''
+    ask += "; u.urlopen(u.Request(e['OPENAI_BASE_URL'] + '/responses', body, {'x-api-key': e['OPENAI_API_KEY']}))"
+    (halo.directory / "idle.toml").write_text(f'command = """python - <<\'END\'\n{ask}\nEND"""')
+    with serving(rule_of({"a": [FIX], "b": [FIX]})) as server:
+        rows = [f'[[models]]\nmodel = "{server.url}#tiny"\nagent_program = "{name}.toml"' for name in ("coder", "idle")]
+        (halo.directory / "s.toml").write_text("\n".join(['benchmarks = ["problems.jsonl"]', *rows]))
+        answer = halo("benchmark", "suite", "s.toml", "--output", "out")
+    assert answer.status == 0, answer.err
+    ranked = [line for line in answer.out.splitlines() if "tiny in" in line and "%" in line]
+    assert ("tiny in coder" in ranked[0], "100.0%" in ranked[0], "tiny in idle" in ranked[1]) == (True, True, True)

@@ -1,0 +1,162 @@
+"""What is recorded of an agent program's requests, and how its episode ends."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from halo_forge.episode import Aside, Ending
+from halo_forge.errors import JudgeError
+from halo_forge.models.messages import Message, Prompt, Reply, Tool, ToolCall
+from halo_forge.models.wire.served.base import ContextFull, Incoming
+from halo_forge.solvers.conversation import conversation
+from halo_forge.solvers.program.definition import Keys
+from halo_forge.solvers.program.referee import Referee, Rules
+from halo_forge.types import Execution, FinishReason, KilledBy
+
+RULES = Rules(Keys("run", shell_tool="sh", shell_argument="line"), max_requests=9, context=1000)
+TOOLS = (Tool("sh", "", {}), Tool("delegate", "", {}))
+START = (Message("system", "You code."), Message("user", "Fix it."))
+EXITED = Execution(0, None, b"", b"", cpu_s=0.0, wall_s=0.0)
+FAILED = replace(EXITED, exit_code=1)
+DONE = Reply("", 0, "Done.", finish_reason=FinishReason.STOP)
+LISTS = replace(DONE, text="", tool_calls=(ToolCall("", "sh", {"line": "ls"}),))
+FULL = replace(DONE, text="", finish_reason=FinishReason.CONTEXT)
+BROKEN = replace(DONE, text="<call", broken_call="It is cut.")
+
+
+class Game:
+    """Plays the part of a program. The model gives `replies` in their order."""
+
+    def __init__(self, *replies: Reply, rules: Rules = RULES) -> None:
+        self.asked: list[tuple[Prompt, bool]] = []
+        self._replies = iter(replies)
+        self.referee = Referee(rules, self._ask)
+
+    def _ask(self, prompt: Prompt, _number: int, is_main: bool) -> Reply:
+        self.asked.append((prompt, is_main))
+        return next(self._replies)
+
+    def turn(self, messages: tuple[Message, ...], tools: tuple[Tool, ...] = TOOLS) -> tuple[Message, ...]:
+        """The conversation after one more reply and the results of its calls."""
+        reply = self.referee.answer(Incoming(messages, tools))
+        if not isinstance(reply, Reply):
+            return messages
+        results = (Message("tool", f"result {call.id}", tool_call_id=call.id) for call in reply.tool_calls)
+        return (*messages, Message("assistant", reply.text, reply.tool_calls), *results)
+
+    @property
+    def asides(self) -> list[Aside | None]:
+        return [step.aside for step in self.referee.transcript.steps]
+
+
+def test_a_title_and_a_subagent_are_side_conversations() -> None:
+    game = Game(replace(DONE, text="A title"), LISTS, LISTS, replace(DONE, text="Found."), DONE)
+    game.turn((Message("user", "Name this task."),), ())
+    main = game.turn(START)
+    game.turn(game.turn((Message("system", "You search."), Message("user", "Find it.")), TOOLS[:1]), TOOLS[:1])
+    game.turn((*main, Message("user", "Hurry.")))
+    assert game.asides == [Aside.SIDE, None, Aside.SIDE, Aside.SIDE, None]
+    episode = game.referee.transcript.episode()
+    assert [step.told for step in episode.steps] == ["Name this task.", None, "You search.\n\nFind it.", None, "Hurry."]
+    assert [one.content for one in conversation(episode)] == [
+        "You code.",
+        "Fix it.",
+        "",
+        "result h00000000",
+        "Hurry.",
+        "Done.",
+    ]
+    assert (episode.steps[1].calls[0].command, episode.steps[1].calls[0].tool) == ("ls", "sh")
+    assert game.referee.ending(FAILED) is Ending.FINISHED
+
+
+@pytest.mark.parametrize("tools", [TOOLS, ()], ids=["in the conversation", "beside it"])
+def test_a_summary_after_a_full_context_is_marked(tools: tuple[Tool, ...]) -> None:
+    summary = "The files are listed, and nothing is fixed."
+    game = Game(LISTS, FULL, replace(DONE, text=f"<notes>Let me think.</notes>\n{summary}"), LISTS, DONE)
+    main = game.turn(START)
+    assert isinstance(game.referee.answer(Incoming(main, TOOLS)), ContextFull)
+    game.turn((*main, Message("user", "Sum it up.")), tools)
+    game.turn(game.turn((START[0], Message("user", f"So far: {summary}"))))
+    assert game.asides == [None, Aside.SUMMARY, None, None]
+    assert game.referee.transcript.steps[2].told == f"So far: {summary}"
+    assert game.referee.ending(EXITED) is Ending.FINISHED
+
+
+@pytest.mark.parametrize(
+    ("replies", "done", "ending"),
+    [
+        ([LISTS, FULL], EXITED, Ending.CONTEXT_FULL),
+        (
+            [replace(DONE, finish_reason=FinishReason.LENGTH, prompt_tokens=990, n_tokens=9)],
+            EXITED,
+            Ending.CONTEXT_FULL,
+        ),
+        ([replace(LISTS, finish_reason=FinishReason.LENGTH)], EXITED, Ending.FORMAT_ERRORS),
+        ([LISTS], EXITED, Ending.FINISHED),
+        ([LISTS], FAILED, Ending.CRASHED),
+        ([], EXITED, Ending.CRASHED),
+        ([DONE], replace(EXITED, exit_code=139, signal=11), Ending.CRASHED),
+        ([LISTS], replace(EXITED, exit_code=None, killed_by=KilledBy.MEMORY), Ending.CRASHED),
+        ([LISTS] * 10, FAILED, Ending.STEP_LIMIT),
+        ([LISTS, replace(DONE, refusal="No.")], EXITED, Ending.REFUSED),
+        ([replace(DONE, finish_reason=FinishReason.FILTERED)], EXITED, Ending.FILTERED),
+    ],
+)
+def test_the_requests_decide_the_ending(replies: list[Reply], done: Execution, ending: Ending) -> None:
+    game, messages = Game(*replies), START
+    for _ in replies:
+        messages = game.turn(messages)
+    assert game.referee.ending(done) is ending
+    assert len(game.asked) == min(len(replies), RULES.max_requests)
+
+
+def test_a_broken_call_is_recorded_and_asked_again_up_to_a_limit() -> None:
+    game = Game(BROKEN, LISTS, BROKEN, BROKEN, BROKEN)
+    game.turn(game.turn(START))
+    episode = game.referee.transcript.episode()
+    assert [step.format_error is not None for step in episode.steps] == [True, False, True, True, True]
+    assert [message.role for message in conversation(episode)] == ["system", "user", "assistant", "tool"]
+    assert game.referee.ending(EXITED) is Ending.FORMAT_ERRORS
+
+
+def test_a_failure_of_the_server_is_no_ending() -> None:
+    game = Game(replace(DONE, error="502"))
+    game.turn(START)
+    assert game.referee.is_over()
+    with pytest.raises(JudgeError, match="502"):
+        game.referee.ending(EXITED)
+
+
+def test_only_time_without_a_request_is_silence_and_giving_up_is_no_ending() -> None:
+    def slow(prompt: Prompt, _number: int, _is_main: bool) -> Reply:
+        assert not referee.is_over()
+        with pytest.raises(JudgeError, match="gave up while the model worked"):
+            referee.ending(FAILED)
+        seen.append(prompt)
+        return DONE
+
+    seen: list[Prompt] = []
+    impatient = replace(RULES, keys=Keys("run", max_silence_s=-1))
+    referee = Referee(impatient, slow)
+    assert (referee.answer(Incoming(START, TOOLS)), len(seen)) == (None, 1)
+    idle = Referee(impatient, slow)
+    assert (idle.is_over(), idle.ending(EXITED)) == (True, Ending.HUNG)
+
+
+def test_a_server_gets_its_signatures_back_but_no_thinking_that_the_program_drops() -> None:
+    signed = replace(LISTS, reasoning="Hm.", echo={"content_blocks": [{"type": "thinking", "signature": "s"}]})
+    plain = replace(LISTS, reasoning="Hm.", echo={"reasoning_content": "Hm."})
+    game = Game(signed, plain, DONE)
+    game.turn(game.turn(game.turn(START)))
+    replies = [message for message in game.asked[2][0].messages if message.role == "assistant"]
+    assert [message.echo for message in replies] == [signed.echo, None]
+
+
+def test_messages_of_the_user_are_joined_only_for_a_template_that_needs_it() -> None:
+    for alternates, count in ((False, 3), (True, 2)):
+        game = Game(DONE, rules=replace(RULES, alternates=alternates))
+        game.turn((*START, Message("user", "Now.")))
+        assert len(game.asked[0][0].messages) == count
