@@ -9,15 +9,14 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 
-from halo_forge.episode import AgentFormat, Episode
 from halo_forge.exporting.samples import Answer
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems.projects.prompt import code_block
+from halo_forge.raft.episodes import episode_messages, episode_tools
 from halo_forge.raft.examples import split_thinking
-from halo_forge.solvers.conversation import BASH, conversation
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.types import JSONObject, Problem, SampleForm
 
@@ -59,25 +58,15 @@ def of_samples(form: str, *, has_repairs: bool, has_tools: bool) -> ToRows:
 def _sft(answers: Sequence[Answer], _dropped: Counter[str], *, has_repairs: bool, has_tools: bool) -> Iterator[Row]:
     for answer in answers:
         episode = answer.sample.episode
-        prompt, completion = (_prompt(answer), _completion(answer)) if episode is None else _of_episode(episode)
+        prompt, completion = (_prompt(answer), _completion(answer)) if episode is None else episode_messages(episode)
         columns: JSONObject = {"messages": [*prompt, *completion]}
         if has_repairs:
             # A failed try must not be learned. Other trainers read `weight`; TRL reads the two further columns.
             context = [one | {"weight": 0} if one["role"] == "assistant" else one for one in prompt]
             columns = {"messages": [*context, *completion], "prompt": prompt, "completion": completion}
         if has_tools:
-            columns["tools"] = [BASH.as_dict()] if episode is not None and episode.format is AgentFormat.TOOLS else []
+            columns["tools"] = [] if episode is None else episode_tools(episode)
         yield _row(columns, answer)
-
-
-def _of_episode(episode: Episode) -> tuple[list[JSONObject], list[JSONObject]]:
-    """An episode's task, and the rest of its conversation. Replies without a usable call are left out."""
-    steps = tuple(step for step in episode.steps if step.format_error is None)
-    system, task, *rest = (one.as_dict(encode_arguments=False) for one in conversation(replace(episode, steps=steps)))
-    for step, reply in zip(steps, (message for message in rest if message["role"] == "assistant"), strict=True):
-        if step.reasoning:
-            reply["reasoning_content"] = step.reasoning
-    return [system, task], rest
 
 
 def _pairs(answers: Sequence[Answer], dropped: Counter[str]) -> Iterator[Row]:

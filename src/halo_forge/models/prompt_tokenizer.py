@@ -73,15 +73,17 @@ class PromptTokenizer:
         *,
         tokenize: bool,
         is_prefilled: bool = False,
+        is_answered: bool = False,
         variables: JSONObject | None = None,
     ) -> Any:
         """Apply the chat template, and return the text or the tokens up to where the model starts to write.
 
         Args:
             is_prefilled: whether the last message is the beginning of the model's answer.
+            is_answered: whether the last message is the model's whole answer, so that no other follows.
             variables: for the template, instead of those of the settings.
         """
-        end = {"continue_final_message": True} if is_prefilled else {"add_generation_prompt": True}
+        end = {"continue_final_message": True} if is_prefilled else {"add_generation_prompt": not is_answered}
         arguments = self.settings.template_arguments if variables is None else variables
         try:
             return self._tokenizer.apply_chat_template(
@@ -100,6 +102,21 @@ class PromptTokenizer:
         """The tokens of a conversation up to the beginning of the model's answer; for chat models."""
         ids: list[int] = self._apply_template(messages, about, "fix its messages", tokenize=True)
         return ids
+
+    @property
+    def has_template(self) -> bool:
+        """Whether a chat prompt's tokens are those of its text, so that `render_messages` is of use."""
+        return not self._is_mistrals
+
+    def render_messages(
+        self, messages: list[JSONObject], tools: Sequence[JSONObject], about: str, *, is_answered: bool = False
+    ) -> str:
+        """The text of a conversation: up to the beginning of the model's answer, or with its last answer."""
+        variables = self.settings.template_arguments | ({"tools": list(tools)} if tools else {})
+        text = self._apply_template(
+            messages, about, "fix its messages", tokenize=False, is_answered=is_answered, variables=variables
+        )
+        return str(text)
 
     def encode_text(self, text: str) -> list[int]:
         """The tokens of a text that a base model is to continue."""

@@ -22,19 +22,20 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.store import files
 from halo_forge.store.lines import decode_line, encode_line, read_lines
-from halo_forge.types import Problem, Sample, SampleForm
+from halo_forge.types import JSONObject, Problem, Sample, SampleForm
 
 IGNORED = -100  # the label that cross entropy ignores
 
 
 @dataclass(frozen=True, slots=True)
 class Example:
-    """One answer to learn.
+    """One sequence to train on: an answer, or several answers of a conversation.
 
     Attributes:
         prompt: tokens that the model reads but does not learn.
         answer: tokens to learn, including the end token.
         problem_id, cycle, index: the sample that the answer is from; ``None`` for data from a file.
+        masked: the ranges of `answer` that are not learned, because they are messages between two answers.
     """
 
     prompt: tuple[int, ...]
@@ -42,6 +43,7 @@ class Example:
     problem_id: str | None = None
     cycle: int | None = None
     index: int | None = None
+    masked: tuple[tuple[int, int], ...] = ()
 
     @property
     def input_ids(self) -> list[int]:
@@ -50,8 +52,16 @@ class Example:
 
     @property
     def labels(self) -> list[int]:
-        """One label for each of `input_ids`: `IGNORED` for prompt tokens, the token itself for the answer."""
-        return [IGNORED] * len(self.prompt) + list(self.answer)
+        """One label for each of `input_ids`: the token itself if it is learned, and otherwise `IGNORED`."""
+        labels = list(self.answer)
+        for start, end in self.masked:
+            labels[start:end] = [IGNORED] * (end - start)
+        return [IGNORED] * len(self.prompt) + labels
+
+    @property
+    def learned_tokens(self) -> int:
+        """The number of tokens in the loss."""
+        return len(self.answer) - sum(end - start for start, end in self.masked)
 
 
 def to_example(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cycle: int) -> Example:
@@ -68,10 +78,15 @@ def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, c
     prompt = tokenizer.encode(prompt_for(problem, tokenizer.settings))
     thought, text = split_thinking(sample)
     if (marks := tokenizer.thinking_marks) is not None:
-        opening = "" if tokenizer.think_prefix(prompt) else marks.start + ("\n" if marks is thinking.THINK else "")
-        text = opening + thought + marks.closing + text
+        text = with_thinking(marks, tokenizer.think_prefix(prompt), thought, text)
     answer = with_end(tokenizer, tokenizer.encode_answer(text))
     return Example(tuple(prompt), answer, sample.problem_id, cycle, sample.index)
+
+
+def with_thinking(marks: thinking.Marks, tag: str, thought: str, answer: str) -> str:
+    """An answer with its thinking. `tag` is the opening tag that the chat template has written already, if any."""
+    opening = "" if tag else marks.start + ("\n" if marks is thinking.THINK else "")
+    return opening + thought + marks.closing + answer
 
 
 def split_thinking(sample: Sample) -> tuple[str, str]:
@@ -96,16 +111,28 @@ def with_end(tokenizer: PromptTokenizer, answer: list[int]) -> tuple[int, ...]:
 
 def write_examples(path: Path, examples: Iterable[Example]) -> None:
     """Write the examples atomically, one JSON object per line."""
-    files.atomic_write(path, (encode_line(asdict(example)) for example in examples))
+    files.atomic_write(path, map(_encode_example, examples))
+
+
+def _encode_example(example: Example) -> bytes:
+    line = asdict(example)
+    if not example.masked:
+        del line["masked"]  # the checkpoints of earlier releases are valid only for the same bytes
+    return encode_line(line)
 
 
 def read_examples(path: Path) -> list[Example]:
     """Read a file of `write_examples`. A line that is not an example is a `ValueError`."""
     try:
-        lines = map(decode_line, read_lines(path))
-        return [Example(**line | {key: tuple(map(int, line[key])) for key in ("prompt", "answer")}) for line in lines]
+        return [_decode_example(decode_line(raw)) for raw in read_lines(path)]
     except (KeyError, TypeError) as error:
         raise ValueError(f"not an example: {error}") from error
+
+
+def _decode_example(line: JSONObject) -> Example:
+    tokens = {key: tuple(map(int, line[key])) for key in ("prompt", "answer")}
+    masked = tuple((start, end) for start, end in line.get("masked", ()))
+    return Example(**line | tokens | {"masked": masked})
 
 
 def context_length(base: Path) -> int:

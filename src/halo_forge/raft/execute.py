@@ -12,14 +12,16 @@ from pathlib import Path
 
 from halo_forge.errors import PhaseFailed, UserError
 from halo_forge.events import Listener, Note, Planned, waiting, without_plans
-from halo_forge.models.registry import find_model
+from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.plan import DryRun
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
+from halo_forge.raft.agent import as_gguf, check_engines, check_tool_calling, student_sampling, with_default_agent
 from halo_forge.raft.enums import Control, Keep
 from halo_forge.raft.examples import load_tokenizer
 from halo_forge.raft.export import check_exportable, export
 from halo_forge.raft.forgeable import without_forgeable
+from halo_forge.raft.leaks import refuse_shown_answers
 from halo_forge.raft.loop import Cycles, run
 from halo_forge.raft.page import files_of_run, write_raft_page
 from halo_forge.raft.phases import Runner, Trainer, check_installed, measure_training
@@ -75,12 +77,15 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     source = fetched(find_model(str(spec.model)), listener, cancel)  # first, because it may get another name
     paths = RunPaths(_output(spec, source.name))
     page = checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
+    spec = _with_checked_agent(spec, problems.parts, paths)
     base = trainable(source, listener, cancel)
-    find_model(str(base), spec.engine)  # checks that this engine can run the trained model
     plan = _plan(spec, base, problems)
+    check_engines(plan)
+    if not student_sampling(plan).offers_tools:
+        find_model(str(base), spec.engine)  # checks that this engine can run the trained model
     refuse_trained_on(base, plan)
 
-    summary = _run_cycles(spec, plan, paths, problems.parts, listener, cancel)
+    summary = _run_cycles(spec, plan, source, paths, problems.parts, listener, cancel)
 
     chosen = paths.cycle(summary["chosen_cycle"])
     export(weight_type(spec.export), chosen.final_model, source, chosen.root, listener)
@@ -100,6 +105,7 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     source = find_model(str(spec.model))
     paths = RunPaths(_output(spec, source.name))
     checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
+    spec = _with_checked_agent(spec, problems.parts, paths)
     return checked_preview(_plan(spec, Path(), problems), source, paths, problems.parts, fresh=spec.fresh)
 
 
@@ -117,14 +123,30 @@ def _checked_problems(
     return problems
 
 
+def _with_checked_agent(spec: RaftSpec | FullSpec, parts: Split, paths: RunPaths) -> RaftSpec | FullSpec:
+    """The spec with an agent if its problems need one, after checking that an agent can be trained on them."""
+    spec = with_default_agent(spec, parts, paths)
+    if spec.is_agent:
+        refuse_shown_answers(parts)
+    return spec
+
+
 def _run_cycles(
-    spec: RaftSpec | FullSpec, plan: Plan, paths: RunPaths, parts: Split, listener: Listener, cancel: threading.Event
+    spec: RaftSpec | FullSpec,
+    plan: Plan,
+    source: ModelSource,
+    paths: RunPaths,
+    parts: Split,
+    listener: Listener,
+    cancel: threading.Event,
 ) -> JSONObject:
     """Check that the model can be trained, claim the directory, and run the loop. Returns the summary."""
-    sampling = plan.settings.sampling_settings()
+    sampling = student_sampling(plan)
     tokenizer = cache(partial(load_tokenizer, plan.base, sampling))
-    if sampling.tries or sampling.think_budget or sampling.template_arguments:
+    if sampling.tries or sampling.think_budget or sampling.template_arguments or sampling.needs_chat:
         tokenizer()  # refuses a model that does not chat, or whose template ignores the switch for thinking
+    if sampling.offers_tools:
+        check_tool_calling(plan.base, tokenizer())
     progress = TrainingProgress(listener)
     trainer = Trainer(plan.processes, cancel, progress, partial(measure_training, enabled=spec.hardware_metrics))
     if spec.fresh or not paths.cycle(1).figures.exists():
@@ -136,6 +158,8 @@ def _run_cycles(
     listener(Note(counts))
     listener(Planned(preview(plan, paths, parts)))
     runner = Runner(plan, cancel, progress, trainer, without_plans(listener), rejudges_earlier=paths.corrected.exists())
+    if sampling.offers_tools:
+        runner = replace(runner, as_gguf=partial(as_gguf, source, paths.gguf_folder))
     cycles = Cycles(plan, paths, runner, {problem.id: problem for problem in parts.train}, tokenizer)
     try:
         return run(cycles, resumed)
@@ -218,7 +242,7 @@ def _plan(spec: RaftSpec | FullSpec, base: Path, problems: _Problems) -> Plan:
         hashes=tuple(problems_hash(part) for part in (parts.train, parts.dev, parts.test)),
         cycles=spec.cycles,
         drawn=Sampling(spec.train_samples, spec.train_temperature),
-        tested=Sampling(spec.samples, spec.temperature),
+        tested=Sampling(spec.test_samples, spec.temperature),
         settings=spec.phase_settings(),
         rules=Rules(Keep(spec.keep), spec.per_problem, spec.solved_above, spec.seed),
         training=spec.train_settings(spec.seed),

@@ -21,16 +21,20 @@ def check_exportable(weights: str | None, base: Path) -> None:
 
 
 def export(weights: str | None, model: Path, source: ModelSource, folder: Path, listener: Listener) -> None:
-    """Write ``model.gguf`` for llama.cpp into `folder`, unless `weights` is ``None``.
+    """Write ``model.gguf`` for llama.cpp into `folder`, unless `weights` is ``None``."""
+    if weights is not None:
+        file = folder / "model.gguf"
+        write_gguf(model, file, weights, source)
+        listener(Note(f"for llama.cpp: {file} ({weights})"))
+
+
+def write_gguf(model: Path, file: Path, weights: str, source: ModelSource) -> None:
+    """Write the directory `model` as a GGUF file.
 
     Args:
         source: the model before training. If it is a GGUF file, its tokenizer is reused.
     """
-    if weights is None:
-        return
     from halo_forge.models.gguf_export.write import export_gguf
 
-    file = folder / "model.gguf"
     original = cached(source.built_in) if source.built_in is not None else source.path
     export_gguf(model, file, weights, original if original is not None and original.is_file() else None)
-    listener(Note(f"for llama.cpp: {file} ({weights})"))

@@ -11,21 +11,24 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from functools import cache, partial
 from pathlib import Path
 
 from halo_forge import __version__
 from halo_forge._util.privacy import without_home
+from halo_forge.errors import TemplateRefused
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.raft import completion
-from halo_forge.raft.examples import Example, context_length, from_teacher, read_examples, to_example, write_examples
+from halo_forge.raft.conversations import Encoded, Unlearnable, remark_lines
+from halo_forge.raft.episodes import encode_episode
+from halo_forge.raft.examples import context_length, from_teacher, to_example, write_examples
 from halo_forge.raft.phases import Runner
 from halo_forge.raft.plan import CyclePaths, Plan, RunPaths
 from halo_forge.raft.select import (
-    Fits,
     TrainingCandidate,
     TrainingSelection,
+    Unfit,
     normalised_program,
     select,
     select_randomly,
@@ -33,6 +36,7 @@ from halo_forge.raft.select import (
 from halo_forge.raft.summary import all_tries, drawn_figures, energy_wh, measured_training, summary, training_figures
 from halo_forge.raft.teacher import Teacher
 from halo_forge.raft.training import ADAPTER, FINAL_MODEL, TrainSettings, read_figures
+from halo_forge.results.raft_run import Dropped
 from halo_forge.store import files
 from halo_forge.store.lines import encode_document
 from halo_forge.store.tries import with_histories
@@ -72,7 +76,7 @@ class Cycles:
             def program(candidate: TrainingCandidate) -> str | None:
                 return normalised_program(self._problem(candidate), candidate.sample)
 
-            self._keep(cycle_paths, select(self.candidates(number), program, self.plan.rules, self._fits()))
+            self._keep(cycle_paths, select(self.candidates(number), program, self.plan.rules, self._unfit()))
         self._train(cycle_paths, number, self.trained_from(number), self.plan.training)
 
     def _draw(self, number: int) -> None:
@@ -92,7 +96,7 @@ class Cycles:
     def run_sham(self, chosen: int) -> None:
         """Train the sham model: like cycle `chosen`, but on random samples of cycle 1, whatever their verdicts.
 
-        These are the base model's samples, or the teacher's. The number of examples and the settings are those of the
+        These are the base model's samples, or the teacher's. The number of samples and the settings are those of the
         chosen cycle. Limits: if cycle 1 has fewer complete answers, all of them are used.
         """
         cycle_paths = self.paths.sham
@@ -100,10 +104,11 @@ class Cycles:
             return
         cycle_paths.root.mkdir(parents=True, exist_ok=True)
         self.runner.progress.phase("sham: training on samples that were kept at random")
+        record = json.loads(self.paths.cycle(chosen).record.read_bytes())
         if not cycle_paths.selection.exists():
-            count = len(read_examples(self.paths.cycle(chosen).examples))
-            self._keep(cycle_paths, select_randomly(self.candidates(1), count, self.plan.rules.seed, self._fits()))
-        settings = json.loads(self.paths.cycle(chosen).record.read_bytes())["settings"]["training"]
+            count = record["selection"]["kept"]
+            self._keep(cycle_paths, select_randomly(self.candidates(1), count, self.plan.rules.seed, self._unfit()))
+        settings = record["settings"]["training"]
         settings["micro_batch"] = self.plan.training.micro_batch
         self._train(cycle_paths, 0, self.plan.base, TrainSettings(**settings))
 
@@ -135,17 +140,37 @@ class Cycles:
     def _is_taught(self, cycle: int) -> bool:
         return cycle == 1 and self.plan.teacher is not None
 
-    def _example(self, candidate: TrainingCandidate) -> Example:
-        convert = from_teacher if self._is_taught(candidate.cycle) else to_example
-        return convert(self.load_tokenizer(), self._problem(candidate), candidate.sample, candidate.cycle)
+    def _encode(self, candidate: TrainingCandidate) -> Encoded:
+        sample, tokenizer = candidate.sample, self.load_tokenizer()
+        if sample.episode is None:
+            convert = from_teacher if self._is_taught(candidate.cycle) else to_example
+            return Encoded([convert(tokenizer, self._problem(candidate), sample, candidate.cycle)])
+        encoded = encode_episode(tokenizer, sample.episode, f"problem '{sample.problem_id}'")
+        origin = partial(replace, problem_id=sample.problem_id, cycle=candidate.cycle, index=sample.index)
+        return Encoded([origin(example) for example in encoded.examples], encoded.remarks)
 
-    def _fits(self) -> Fits:
-        """The test whether a sample fits into the student's context. The student's own samples always do."""
+    def _unfit(self) -> Unfit:
+        """The test whether the student can learn a sample."""
         context = cache(partial(context_length, self.plan.base))
-        return lambda c: not self._is_taught(c.cycle) or len(self._example(c).input_ids) <= context()
+
+        def reason(candidate: TrainingCandidate) -> Dropped | None:
+            if candidate.sample.episode is None and not self._is_taught(candidate.cycle):
+                return None  # the student has written these very tokens
+            try:
+                encoded = self._encode(candidate)
+            except (Unlearnable, TemplateRefused):
+                return Dropped.UNLEARNABLE
+            if not encoded.examples:  # all its replies were format errors
+                return Dropped.CUT_OFF
+            return Dropped.TOO_LONG if encoded.longest > context() else None
+
+        return reason
 
     def _keep(self, cycle_paths: CyclePaths, selection: TrainingSelection) -> None:
-        write_examples(cycle_paths.examples, map(self._example, selection.kept))
+        encoded = Encoded()
+        for candidate in selection.kept:
+            encoded.add(self._encode(candidate))
+        write_examples(cycle_paths.examples, encoded.examples)
         record: JSONObject = {
             "kept": len(selection.kept),
             **({"repaired": repaired} if (repaired := sum(bool(c.history) for c in selection.kept)) else {}),
@@ -154,6 +179,7 @@ class Cycles:
             "per_problem": selection.per_problem,
             "samples": [[c.sample.problem_id, c.cycle, c.sample.index] for c in selection.kept],
             "shown": [c.sample.text for c in selection.kept[:2]],
+            **({"notes": notes} if (notes := remark_lines(encoded.remarks)) else {}),
         }
         files.atomic_write(cycle_paths.selection, [encode_document(record)])
 
@@ -193,11 +219,15 @@ def run(cycles: Cycles, resumed: int) -> JSONObject:
         Cancelled: the run was stopped.
     """
     plan, paths, progress = cycles.plan, cycles.paths, cycles.runner.progress
-    if plan.teacher is not None:  # first, so that a teacher that does not answer is noticed at once
+    # A teacher comes first, so that one that does not answer is noticed at once. But a student that can make no tool
+    # call has to be noticed before the teacher is paid.
+    if plan.teacher is not None and not cycles.runner.calls_tools:
         cycles.ask_teacher(plan.teacher)
     if plan.test:
         progress.phase("baseline: the test problems")
         _test(cycles, plan.base, "test", paths.baseline)
+    if plan.teacher is not None and cycles.runner.calls_tools:
+        cycles.ask_teacher(plan.teacher)
     for number in range(1, plan.cycles + 1):
         cycles.run(number)
         if plan.dev:

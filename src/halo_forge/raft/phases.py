@@ -13,7 +13,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Protocol
+from typing import Any, Protocol
 
 from halo_forge.errors import ModelError, PhaseFailed, RunKilled, TrainingError
 from halo_forge.events import Listener
@@ -27,7 +27,7 @@ from halo_forge.raft.teacher import Teacher
 from halo_forge.raft.training import ADAPTER, FIGURES, FINAL_MODEL, Job, Step, TrainSettings
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.identity import FORMAT
-from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import read_identity
 from halo_forge.store.lines import encode_document
@@ -142,12 +142,18 @@ def _ks(how: Sampling) -> list[int]:
     return [k for k in {*_KS, how.samples} if k <= how.samples]
 
 
+def _explicit(settings: RunSettings) -> dict[str, Any]:
+    """The settings for one phase. The plan has decided whether there is an agent, so the phase's problems must not."""
+    return settings.given() | {"agent": settings.is_agent}
+
+
 @dataclass(frozen=True, slots=True)
 class Runner:
     """Runs the sampling phases of a plan, and holds the objects that all phases share.
 
     Attributes:
         rejudges_earlier: whether the texts that an earlier version stored are judged again.
+        as_gguf: for an agent that calls tools, writes a model's directory as a file for llama.cpp while it is sampled.
     """
 
     plan: Plan
@@ -156,6 +162,12 @@ class Runner:
     trainer: Trainer
     listener: Listener
     rejudges_earlier: bool = False
+    as_gguf: Callable[[Path], AbstractContextManager[Path]] | None = None
+
+    @property
+    def calls_tools(self) -> bool:
+        """Whether the student is sampled as an agent that calls tools."""
+        return self.as_gguf is not None
 
     def sample(
         self,
@@ -185,21 +197,21 @@ class Runner:
             output.unlink(missing_ok=True)  # otherwise the phase would look complete if it is interrupted
         if is_complete(output, partly=partly):
             return
-        spec = RunSpec(
-            **self.plan.settings.given() | ({"tries": 1} if one_try else {}),
-            agent=False,  # training needs answers, not patches
-            model=model,
-            model_name=self._name(model, stored_identity),
-            prompts=prompts,
-            only=ids,
-            samples=how.samples,
-            k=_ks(how),
-            temperature=how.temperature,
-            seed=seed,
-            output=output,
-            rejudge=rejudge,
-        )
-        self._execute(spec, output, partly=partly)
+        with nullcontext(model) if self.as_gguf is None else self.as_gguf(model) as runnable:
+            spec = RunSpec(
+                **_explicit(self.plan.settings) | ({"tries": 1} if one_try else {}),
+                model=runnable,
+                model_name=self._name(model, stored_identity),
+                prompts=prompts,
+                only=ids,
+                samples=how.samples,
+                k=_ks(how),
+                temperature=how.temperature,
+                seed=seed,
+                output=output,
+                rejudge=rejudge,
+            )
+            self._execute(spec, output, partly=partly)
 
     def sample_teacher(self, teacher: Teacher, style: PromptStyle, ids: Path, output: Path) -> None:
         """Have the teacher answer the training problems in the student's prompt `style`. See `sample`."""
@@ -207,9 +219,8 @@ class Runner:
             return
         plan = self.plan
         spec = RunSpec(
-            **teacher.settings.given() | {"prompt_style": style},
+            **_explicit(teacher.settings) | {"prompt_style": style},
             model=teacher.model,
-            agent=False,
             prompts=plan.trained_on,
             only=ids,
             samples=plan.drawn.samples,

@@ -145,6 +145,7 @@ class RunPaths:
     sham_result = property(lambda self: self.root / "sham.json")
     sessions = property(lambda self: self.root / "sessions.jsonl")
     corrected = property(lambda self: self.root / "problems-corrected")  # see `_with_corrected_problems`
+    gguf_folder = property(lambda self: self.root / "tmp.gguf")
     sham = property(lambda self: CyclePaths(self.root / Control.SHAM))
 
     def cycle(self, number: int) -> CyclePaths:
@@ -196,6 +197,11 @@ class RunPaths:
                 if self._may_be_read_differently(stored, wanted):
                     stored["hashes"] = wanted["hashes"]
                 self._has_changed(stored, wanted)
+
+    def has_run_without_agent(self) -> bool:
+        """Whether the directory has a run whose samples are single answers."""
+        with files.store_errors(self.root):
+            return self.plan.exists() and not self._stored_plan().get("settings", {}).get("agent")
 
     def _refuse_other_files(self) -> None:
         """Refuse a directory that has run files but no plan, because those files would be mistaken for this run's."""

@@ -18,7 +18,9 @@ from halo_forge.models.hub import fetch
 from halo_forge.models.preview import engine_plan, missing_download
 from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, find_model, open_engine
 from halo_forge.plan import Download, DryRun, EnginePlan, Precision, RunPlan
+from halo_forge.raft.agent import check_engines, check_tool_calling, solver_of, student_sampling
 from halo_forge.raft.completion import is_complete
+from halo_forge.raft.examples import load_tokenizer
 from halo_forge.raft.plan import Plan, RunPaths
 from halo_forge.raft.split import Split, refuse_trained_on
 from halo_forge.raft.trial import check_enough_steps, checked_model_bytes
@@ -47,10 +49,11 @@ def preview(
     fresh: bool = False,
 ) -> DryRun:
     """The plan of all phases that sample. With `fresh`, their stored samples do not count."""
+    agent = solver_of(plan).agent
 
     def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
         spec = RunSpec(**settings, model=plan.model, prompts=plan.prompts)
-        workload = Workload(spec, spec.sampling_settings(), [one for one in problems if one.fault is None])
+        workload = Workload(spec, spec.sampling_settings(), [one for one in problems if one.fault is None], agent)
         return workload.plan(title, output, engine, StoredProgress() if fresh else peek(RunFiles.of(output)))
 
     def phases() -> Iterator[RunPlan]:
@@ -107,16 +110,22 @@ def _opened(
 
 
 def _student(
-    source: ModelSource, settings: RunSettings, problems: Sequence[Problem]
+    source: ModelSource, plan: Plan, problems: Sequence[Problem]
 ) -> tuple[Path | None, EnginePlan, list[Download]]:
     """The directory of the weights (``None`` until they are downloaded or unpacked), and what `_opened` returns."""
+    settings = plan.settings
     refuse_untrainable(source)
+    check_engines(plan)
     if (download := missing_download(source)) is not None:
         return None, EnginePlan(settings.engine), [download]
     path = source.path if source.built_in is None else cached(source.built_in)
     if path is not None and path.is_file():
         return None, EnginePlan(settings.engine, context=gguf.read_header(path).context_length), []
     base = path or fetch(str(source.hub_id))
+    sampling = student_sampling(plan)
+    if sampling.offers_tools:  # the file for llama.cpp is not written yet
+        check_tool_calling(base, load_tokenizer(base, sampling))
+        return base, EnginePlan(settings.engine), []
     return base, *_opened(find_model(str(base), settings.engine), settings, problems)
 
 
@@ -126,7 +135,7 @@ def checked_preview(plan: Plan, source: ModelSource, paths: RunPaths, parts: Spl
     `plan.base` is not used, because the weights may not be there yet.
     """
     problems = (*parts.train, *parts.dev, *parts.test)
-    base, student, downloads = _student(source, plan.settings, problems)
+    base, student, downloads = _student(source, plan, problems)
     teacher = _UNOPENED
     if plan.teacher is not None and (fresh or not is_complete(paths.cycle(1).root)):
         settings = plan.teacher.settings

@@ -47,6 +47,8 @@ class TrainingProgress:
         later = f", {selection['repaired']} of them later tries" if "repaired" in selection else ""
         kept = f"kept {selection['kept']} samples of {selection['problems']} problems{later}"
         self._listener(Note(f"{kept}; left out: {dropped or 'none'}"))
+        for note in selection.get("notes", ()):
+            self._listener(Note(note))
         for text in selection["shown"]:
             lines = [f"  │ {line}" for line in text.strip().splitlines()[:_SHOWN_LINES]]
             self._listener(Note("\n".join([*lines, "  ╵"])))

@@ -21,6 +21,7 @@ from halo_forge.answers.edits import edited_files
 from halo_forge.answers.extract import Refusal, as_answered, extract_code
 from halo_forge.errors import JudgeError
 from halo_forge.raft.enums import Keep
+from halo_forge.raft.episodes import ended_by_itself, episode_length
 from halo_forge.results.raft_run import Dropped
 from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Turn, Verdict
 
@@ -60,6 +61,8 @@ _HASH_COMMENT = re.compile(r"(?m)^\s*#(?!include|define|if|endif|else|pragma)[^\
 
 def normalised_program(problem: Problem, sample: Sample) -> str | None:
     """The normalised program of an answer; ``None`` if it contains no code."""
+    if sample.form is SampleForm.PATCH:
+        return sample.text.strip() or None
     if problem.blank is not None:
         from halo_forge.tasks.repository.verifier import answer_code  # needs Linux, unlike reports of a run
 
@@ -142,12 +145,12 @@ Candidate = TrainingCandidate  # the released name
 Program = Callable[[TrainingCandidate], str | None]
 """Returns a candidate's program, normalised so that formatting does not matter; ``None`` if it has no code."""
 
-Fits = Callable[[TrainingCandidate], bool]
-"""Whether a candidate fits into the context of the model that is trained. A teacher's sample may be too long."""
+Unfit = Callable[[TrainingCandidate], Dropped | None]
+"""Why the model that is trained cannot learn a candidate, for example because it is too long; ``None`` if it can."""
 
 
-def _always(_candidate: TrainingCandidate) -> bool:
-    return True
+def _never(_candidate: TrainingCandidate) -> None:
+    return None
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,29 +187,32 @@ class Sieve:
 
 
 def select(
-    candidates: Iterable[TrainingCandidate], program: Program, rules: Rules, fits: Fits = _always
+    candidates: Iterable[TrainingCandidate], program: Program, rules: Rules, unfit: Unfit = _never
 ) -> TrainingSelection:
     """Select the samples to train on from those of all cycles so far, whose order does not matter.
 
     A later try is kept only if it is correct. First and later tries share a problem's cap; first tries have priority.
+    Among episodes, short ones have priority, and those that a limit ended count only if no good one has finished.
     """
     candidates = list(candidates)
     judged = [c for c in candidates if c.verdict.outcome is not Outcome.JUDGE_ERROR]
-    required = _required_rewards([c for c in judged if _ended(c) and not _is_failed_repair(c)], rules.keep)
+    usable = [c for c in judged if _stopped(c) and not _is_failed_repair(c)]
+    required = _required_rewards(usable, rules.keep)
+    finished = _with_finished_sample(c for c in usable if reward(c.verdict) >= required[c.sample.problem_id])
     solved = _solved(judged, rules.solved_above)
     kept: list[TrainingCandidate] = []
     dropped: Counter[Dropped] = Counter()
     sieve = Sieve(rules.per_problem)
-    for candidate in sorted(candidates, key=lambda c: (len(c.history), random_key(c, rules.seed))):
+    for candidate in sorted(candidates, key=lambda c: (len(c.history), _length(c), random_key(c, rules.seed))):
         name = candidate.sample.problem_id
         if candidate.verdict.outcome is Outcome.JUDGE_ERROR:
             dropped[Dropped.NOT_JUDGED] += 1
         elif reward(candidate.verdict) < required.get(name, RIGHT) or _is_failed_repair(candidate):
             dropped[Dropped.NOT_GOOD_ENOUGH] += 1
-        elif not _ended(candidate):
+        elif _is_cut_off(candidate, finished):
             dropped[Dropped.CUT_OFF] += 1
-        elif not fits(candidate):
-            dropped[Dropped.TOO_LONG] += 1
+        elif (reason := unfit(candidate)) is not None:
+            dropped[reason] += 1
         elif name in solved:
             dropped[Dropped.SOLVED] += 1
         elif (reason := sieve.drops(name, program(candidate))) is not None:
@@ -218,7 +224,7 @@ def select(
 
 
 def select_randomly(
-    candidates: Iterable[TrainingCandidate], count: int, seed: int, fits: Fits = _always
+    candidates: Iterable[TrainingCandidate], count: int, seed: int, unfit: Unfit = _never
 ) -> TrainingSelection:
     """Select `count` random samples, whatever their verdicts, to train the control model (the sham).
 
@@ -226,15 +232,38 @@ def select_randomly(
     do not fit are dropped as in `select`, because no verifier is needed to notice them.
     """
     candidates = list(candidates)
-    ended = sorted(filter(_ended, candidates), key=lambda c: random_key(c, seed))
-    usable = list(filter(fits, ended))
-    unusable = {Dropped.CUT_OFF: len(candidates) - len(ended), Dropped.TOO_LONG: len(ended) - len(usable)}
-    dropped = {reason: number for reason, number in unusable.items() if number}
+    finished = _with_finished_sample(candidates)
+    usable: list[TrainingCandidate] = []
+    dropped: Counter[Dropped] = Counter()
+    for candidate in sorted(candidates, key=lambda c: random_key(c, seed)):
+        reason = Dropped.CUT_OFF if _is_cut_off(candidate, finished) else unfit(candidate)
+        if reason is None:
+            usable.append(candidate)
+        else:
+            dropped[reason] += 1
     return TrainingSelection(tuple(usable[:count]), {**dropped, Dropped.OVER_CAP: max(0, len(usable) - count)})
 
 
-def _ended(candidate: TrainingCandidate) -> bool:
+def _stopped(candidate: TrainingCandidate) -> bool:
+    """Whether a sample has a regular end. For an episode, the step limit is one too."""
     return candidate.sample.finish_reason is FinishReason.STOP
+
+
+def _with_finished_sample(candidates: Iterable[TrainingCandidate]) -> set[str]:
+    """The problems for which one of `candidates` ended by itself."""
+    return {c.sample.problem_id for c in candidates if ended_by_itself(c.sample)}
+
+
+def _is_cut_off(candidate: TrainingCandidate, finished: set[str]) -> bool:
+    """Whether a limit ended a sample. An episode's steps can still be learned, unless its problem has a better one."""
+    sample = candidate.sample
+    return not _stopped(candidate) or (sample.problem_id in finished and not ended_by_itself(sample))
+
+
+def _length(candidate: TrainingCandidate) -> tuple[int, ...]:
+    """A sort key for episodes. It is the same for all single answers."""
+    episode = candidate.sample.episode
+    return () if episode is None else episode_length(episode)
 
 
 def _is_failed_repair(candidate: TrainingCandidate) -> bool:

@@ -23,6 +23,7 @@ from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, resolve
 from halo_forge.models.hub import fetch
 from halo_forge.models.registry import find_model
 from halo_forge.raft import completion
+from halo_forge.raft.conversations import remark_lines
 from halo_forge.raft.examples import context_length, load_tokenizer, write_examples
 from halo_forge.raft.export import check_exportable, export
 from halo_forge.raft.phases import Trainer, check_installed, measure_training
@@ -94,15 +95,20 @@ def _train(spec: SftSpec, base: Path, paths: SftPaths, listener: Listener, cance
     """Read the data and train on it. Returns the figures for the record."""
     check_exportable(weight_type(spec.export), base)
     tokenizer = load_tokenizer(base, SamplingSettings(prompt_style=PromptStyle(spec.prompt_style)))
-    examples = read_data(str(spec.data), tokenizer, context_length(base), cancel)
+    data = read_data(str(spec.data), tokenizer, context_length(base), cancel)
+    examples = data.examples
     settings = spec.train_settings(spec.seed)
     settings.planned_steps(len(examples))  # raises if there are too few, before anything is written
     _lock_folder(paths.root)
     if spec.fresh:
         shutil.rmtree(paths.work, ignore_errors=True)
     write_examples(paths.examples, examples)
-    tokens = sum(len(example.answer) for example in examples)
-    listener(Note(f"{len(examples)} answers to learn, {tokens} tokens in the loss"))
+    answers = sum(1 + len(example.masked) for example in examples)
+    sequences = "" if answers == len(examples) else f" in {len(examples)} sequences"
+    tokens = sum(example.learned_tokens for example in examples)
+    listener(Note(f"{answers} answers to learn{sequences}, {tokens} tokens in the loss"))
+    for line in remark_lines(data.remarks):
+        listener(Note(line))
     started = time.time()
     measuring = partial(measure_training, enabled=spec.hardware_metrics)
     Trainer(spec.train_gpus, cancel, TrainingProgress(listener), measuring).train(base, paths, settings)

@@ -15,12 +15,10 @@ from halo_forge.raft.enums import Control, Keep
 from halo_forge.raft.teacher import Teacher, parse_teacher_options
 from halo_forge.raft.training import TrainSettings
 from halo_forge.runs.fields import PathName, Settings, allowed, option, parsed_by
-from halo_forge.runs.spec import AGENT_SETTINGS, RunSettings, StyleName
+from halo_forge.runs.spec import RunSettings, StyleName
 from halo_forge.types import Feedback, PromptStyle
 
 NOT_FOR_RAFT = (
-    "agent",
-    *AGENT_SETTINGS,
     "price_cached",
     "price_cache_write",
     "shard",
@@ -190,7 +188,19 @@ class RaftSettings(LoraSettings, RunSettings):
     def phase_settings(self) -> RunSettings:
         """The settings that all runs of the training have in common."""
         names = RunSettings.model_fields.keys() - set(_NOT_OF_PHASES)
-        return RunSettings(**{name: value for name, value in self if name in names})
+        if self.is_agent and "max_tokens" not in self.model_fields_set:
+            names.remove("max_tokens")  # an agent has its own default
+        shared = {name: value for name, value in self if name in names}
+        return RunSettings(**shared | {"agent": self.is_agent or None})  # the same plan, whichever option said so
+
+    @property
+    def test_samples(self) -> int:
+        """How many samples each dev and test problem gets."""
+        return 1 if self.is_agent and "samples" not in self.model_fields_set else self.samples
+
+    def as_agent(self) -> Self:
+        """The same settings with ``--agent``."""
+        return type(self)(**{name: getattr(self, name) for name in self.model_fields_set} | {"agent": True})
 
     def chosen_teacher(self) -> Teacher | None:
         """The teacher with its settings; ``None`` if the model learns from its own samples."""

@@ -2,7 +2,7 @@
 
 Problems of one concept always go to the same part, because a model that has seen a task with a different number has
 seen the task. Without a `Problem.concept`, problems share a concept if their prompts differ only in numbers, names and
-quoted words.
+quoted words. Tasks from commits are split by date instead, because a later tree contains the earlier answers.
 
 Limits: a model that an earlier run trained is recognised only in the directory where that run put it.
 """
@@ -13,8 +13,10 @@ import contextlib
 import hashlib
 import json
 import re
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from itertools import chain, repeat
 from pathlib import Path
 
 from halo_forge.errors import ProblemFileError, UserError, quote
@@ -48,38 +50,63 @@ def normalised(problem: Problem) -> str:
     return _VARYING.sub(" ", text).strip() or problem.prompt
 
 
+def is_commit(problem: Problem) -> bool:
+    """Whether a problem was made from a commit."""
+    return "commit" in problem.metadata
+
+
 def concept(problem: Problem) -> str:
     """The key that groups variants of the same task: `Problem.concept` if it is set, or else the normalised prompt."""
+    if is_commit(problem):  # different changes may have the same message
+        return str(problem.metadata["commit"])
     return normalised(problem) if problem.concept is None else problem.concept
 
 
 def split(problems: Sequence[Problem], seed: int, *, dev: float = DEV_SHARE, test: float = TEST_SHARE) -> Split:
-    """Split problems by whole concepts, drawn by the seed, until each part has its share of the problems (rounded).
+    """Split problems by whole concepts, and commits by date, until each part has its share of them (rounded).
 
     Args:
+        seed: draws the concepts.
         dev, test: shares of the problems; may be 0.
 
     Raises:
         ProblemFileError: too few concepts to give each required part a problem.
     """
-    groups: dict[str, list[Problem]] = {}
-    for problem in problems:
-        groups.setdefault(concept(problem), []).append(problem)
-    drawn = sorted(groups, key=lambda name: hashlib.sha256(f"{seed}\0{name}".encode()).digest())
-    remaining = {"test": round(test * len(problems)), "dev": round(dev * len(problems))}
-    part_of: dict[str, str] = {}
-    for name in drawn:
-        part = next((part for part, size in remaining.items() if len(groups[name]) <= size), "train")
-        if part != "train":
-            remaining[part] -= len(groups[name])
-        part_of[name] = part
+    part_of = _by_concept([p for p in problems if not is_commit(p)], seed, dev, test)
+    part_of |= _by_date(filter(is_commit, problems), dev, test)
     parts = {part: tuple(p for p in problems if part_of[concept(p)] == part) for part in ("train", "dev", "test")}
     if not parts["train"] or (test and not parts["test"]):
         raise ProblemFileError(
-            f"{len(problems)} problems of {len(groups)} concepts cannot be split into some to train on and some to test"
-            " with; give more problems, or two sets with --train-prompts and --prompts"
+            f"{len(problems)} problems of {len(part_of)} concepts cannot be split into some to train on and some to "
+            "test with; give more problems, or two sets with --train-prompts and --prompts"
         )
     return Split(**parts)
+
+
+def _by_concept(problems: Sequence[Problem], seed: int, dev: float, test: float) -> dict[str, str]:
+    """The part of each concept."""
+    sizes = Counter(map(concept, problems))
+    drawn = sorted(sizes, key=lambda name: hashlib.sha256(f"{seed}\0{name}".encode()).digest())
+    remaining = {"test": round(test * len(problems)), "dev": round(dev * len(problems))}
+    part_of: dict[str, str] = {}
+    for name in drawn:
+        part = next((part for part, size in remaining.items() if sizes[name] <= size), "train")
+        if part != "train":
+            remaining[part] -= sizes[name]
+        part_of[name] = part
+    return part_of
+
+
+def _by_date(commits: Iterable[Problem], dev: float, test: float) -> dict[str, str]:
+    """The part of each commit. In each repository the newest ones test, and the oldest ones are trained on."""
+    newest_first: dict[str | int, list[str]] = {}
+    for problem in sorted(commits, key=lambda p: (p.metadata["commit_order"], concept(p)), reverse=True):
+        newest_first.setdefault(problem.metadata["repository"], []).append(concept(problem))
+    part_of: dict[str, str] = {}
+    for names in newest_first.values():
+        held_out = ["test"] * round(test * len(names)) + ["dev"] * round(dev * len(names))
+        part_of.update(zip(names, chain(held_out, repeat("train")), strict=False))
+    return part_of
 
 
 def overlap(train: Iterable[Problem], test: Iterable[Problem]) -> list[tuple[str, str]]:
@@ -107,7 +134,9 @@ def refuse_overlap(train: Iterable[Problem], test: Iterable[Problem]) -> None:
 
 
 def _keys(problem: Problem) -> list[str]:
-    return [f"hash {problem.hash}", f"prompt {normalised(problem)}", f"concept {concept(problem)}"]
+    # A commit's message says little, but a cherry-pick repeats its change.
+    content = f"change {problem.solution or problem.hash}" if is_commit(problem) else f"prompt {normalised(problem)}"
+    return [f"hash {problem.hash}", content, f"concept {concept(problem)}"]
 
 
 _MAX_PARENT_LEVELS = 3  # directories between a model and its run: cycle_N/final_model, and links to it

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import asdict
 from itertools import groupby
 from operator import itemgetter
@@ -20,6 +20,7 @@ from halo_forge.comparison.statistics import clustered_mean
 from halo_forge.hardware.figures import summarize_hardware
 from halo_forge.hardware.session import decode_session
 from halo_forge.metrics import mean_pass_at_k, mean_rate, pass_at_k
+from halo_forge.raft.episodes import ended_by_itself
 from halo_forge.raft.plan import CyclePaths, Plan, RunPaths
 from halo_forge.raft.teacher import teacher_cost
 from halo_forge.raft.training import TrainFigures, loss_start_and_end
@@ -30,7 +31,7 @@ from halo_forge.results.raft_run import BETTER, UNDECIDED, UNLIKE, WORSE
 from halo_forge.results.tries import counts_after
 from halo_forge.store import JudgedSample, PhaseSpans, RunFiles, phase_spans, read_samples_file
 from halo_forge.store.tries import read_tries
-from halo_forge.types import Estimate, Feedback, FinishReason, JSONObject, Outcome
+from halo_forge.types import Estimate, Feedback, JSONObject, Outcome
 
 
 def all_tries(result: Path, tries: int) -> Iterator[tuple[int, JudgedSample]]:
@@ -45,13 +46,30 @@ def strict_counts(result: Path) -> dict[str, tuple[int, int]]:
     A correct sample that continues until it is cut off has not learned to stop. Stopping is a matter of form, so it is
     counted separately from correctness.
     """
+    return _counts(result, lambda judged: judged.verdict.passed and ended_by_itself(judged.sample))
+
+
+def format_counts(result: Path) -> dict[str, tuple[int, int]]:
+    """For each problem, the number of judged episodes, and of those that kept the format, whether they passed or not.
+
+    Such an episode has finished without a format error, and has left something to judge.
+    """
+
+    def keeps_format(judged: JudgedSample) -> bool:
+        steps = () if judged.sample.episode is None else judged.sample.episode.steps
+        has_errors = any(step.format_error is not None for step in steps)
+        return ended_by_itself(judged.sample) and not has_errors and judged.verdict.outcome is not Outcome.NO_CODE
+
+    return _counts(result, keeps_format)
+
+
+def _counts(result: Path, is_counted: Callable[[JudgedSample], bool]) -> dict[str, tuple[int, int]]:
     counts: dict[str, tuple[int, int]] = {}
     for judged in read_samples_file(RunFiles.of(result).samples):
         if judged.verdict.outcome is Outcome.JUDGE_ERROR:
             continue
         n, c = counts.get(judged.sample.problem_id, (0, 0))
-        ended = judged.sample.finish_reason is FinishReason.STOP
-        counts[judged.sample.problem_id] = (n + 1, c + (judged.verdict.passed and ended))
+        counts[judged.sample.problem_id] = (n + 1, c + is_counted(judged))
     return counts
 
 
@@ -93,6 +111,8 @@ def drawn_figures(result: Path) -> JSONObject:
         "model": data["run"]["model"],
         "caveats": [asdict(caveat) for caveat in caveats_of(Result.model_validate(data))],
     }
+    if data.get("agent") is not None:
+        figures["format_rate"] = estimate_as_json(mean_rate(list(format_counts(result).values())))
     return figures | _figures_of_tries(result, Result.model_validate(data)) if "later_tries" in data else figures
 
 
@@ -238,7 +258,8 @@ def _differences(a: Path, b: Path, concepts: Concepts) -> JSONObject:
     most = min(count.n for count in (*ours.values(), *theirs.values()))
     passed = [{name: (c.n, c.c) for name, c in counts.items()} for counts in (ours, theirs)]
     compiled = [{name: (c.n, c.compiled or 0) for name, c in counts.items()} for counts in (ours, theirs)]
-    tries = load_results([a]).results[0].most_tries
+    result = load_results([a]).results[0]
+    tries = result.most_tries
     after = [found for counts in (ours, theirs) if tries > 1 and (found := counts_after(counts, tries))]
     return {
         "pass_at_1": _difference(groups, 1, *passed),
@@ -246,6 +267,7 @@ def _differences(a: Path, b: Path, concepts: Concepts) -> JSONObject:
         **({f"pass_after_{tries}_tries": _difference(groups, 1, *after)} if len(after) == 2 else {}),
         "strict_pass_at_1": _difference(groups, 1, strict_counts(a), strict_counts(b)),
         "compile_rate": _difference(groups, 1, *compiled),
+        **({} if result.agent is None else {"format_rate": _difference(groups, 1, *map(format_counts, (a, b)))}),
     }
 
 

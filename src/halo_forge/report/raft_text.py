@@ -47,7 +47,8 @@ FEW = 30  # test problems; with fewer, hardly any gain can be distinguished from
 def headline(run: RaftRun) -> str:
     """One line that names the trained model, the problem set and the number of cycles."""
     taught = "" if run.teacher is None else f", taught by {run.teacher.name}"
-    return f"RAFT of {run.model} on {run.plan['prompts']}{taught}: {pluralise(len(run.cycles), 'cycle')}"
+    agent = " as an agent" if run.is_agent else ""
+    return f"RAFT of {run.model}{agent} on {run.plan['prompts']}{taught}: {pluralise(len(run.cycles), 'cycle')}"
 
 
 def headroom(run: RaftRun) -> tuple[str, str] | None:
@@ -100,6 +101,8 @@ def sentences(run: RaftRun) -> Iterator[str]:
     if run.teacher is not None:
         yield _about_teacher(run.teacher)
     yield _choice(run)
+    if run.is_agent:
+        yield _too_long(run.cycles[run.chosen_cycle - 1])
     if run.tests:
         yield from _about_tests(run)
     if SHAM in run.tests:
@@ -155,12 +158,23 @@ def _choice(run: RaftRun) -> str:
     return f"The final model is that of cycle {run.chosen_cycle}, the last one: there are no dev problems to choose by."
 
 
+def _too_long(cycle: Cycle) -> str:
+    count = cycle.dropped.get(Dropped.TOO_LONG, 0)
+    were = "was" if count == 1 else "were"
+    return f"{pluralise(count, 'episode')} {were} too long to train on in {cycle.name}, which kept {cycle.kept}."
+
+
 def _about_tests(run: RaftRun) -> Iterator[str]:
     test = run.tests[BASELINE]
     each = pluralise(test.generated // max(1, test.problems), "sample")
     few = f" With fewer than {FEW}, a real gain is hard to tell from luck." if test.problems < FEW else ""
     yield f"Tested on {pluralise(test.problems, 'problem')} that no cycle trained on, {each} each.{few}"
     yield "pass@1 counts right answers that were cut off too; strict pass@1 only those that ended by themselves."
+    if run.is_agent:
+        yield (
+            "The format rate counts episodes that finished without a format error and changed a file, right or wrong. "
+            "If it has risen, a part of the gain is only the format."
+        )
     count = sum(map(len, run.differences.values()))
     yield (
         f"Differences are paired by problem; problems of one concept are one observation. Each of the {count} is "
@@ -217,6 +231,7 @@ def measure_table(run: RaftRun) -> Table:
             for tries in test.pass_after_tries
         },
         "strict pass@1": lambda test: test.strict_pass_at_1,
+        **({"format rate": _format_rate} if run.is_agent else {}),
     }
     return [
         {"test problems": Cell(name), **{model: rate_cell(measure(test)) for model, test in run.tests.items()}}
@@ -226,6 +241,12 @@ def measure_table(run: RaftRun) -> Table:
 
 def _after_tries(tries: int, test: SampleFigures) -> Estimate:
     return test.pass_after_tries[tries]
+
+
+def _format_rate(test: SampleFigures) -> Estimate:
+    if test.format_rate is None:
+        raise KeyError("format_rate")
+    return test.format_rate
 
 
 def largest_k(run: RaftRun) -> int:

@@ -33,6 +33,7 @@ class Dropped(StrEnum):
     NOT_GOOD_ENOUGH = "not good enough"
     CUT_OFF = "did not end by itself"
     TOO_LONG = "too long for the student"
+    UNLEARNABLE = "not learnable with the student's chat template"
     SOLVED = "of a problem that is solved anyway"
     REPEATED = "the same program as another one"
     OVER_CAP = "more than enough of its problem"
@@ -46,6 +47,7 @@ class SampleFigures:
         strict_pass_at_1: pass@1 that only counts answers that ended on their own.
         seconds: generation time; ``None`` if unknown.
         pass_after_tries: with ``--tries``, the rate after all of them.
+        format_rate: for an agent, the share of episodes that finished without a format error and changed a file.
     """
 
     problems: int
@@ -56,6 +58,7 @@ class SampleFigures:
     seconds: Number
     caveats: tuple[Caveat, ...] = ()
     pass_after_tries: Mapping[int, Rate] = field(default_factory=dict)
+    format_rate: Rate | None = None
 
     @property
     def pass_at_1(self) -> Estimate:
@@ -173,6 +176,11 @@ class RaftRun:
     plan: JSONObject
     seconds: Number = None
     teacher: TeacherCost | None = None
+
+    @property
+    def is_agent(self) -> bool:
+        """Whether the samples are an agent's episodes."""
+        return bool(self.plan.get("settings", {}).get("agent"))
 
     @property
     def trainings(self) -> tuple[Cycle, ...]:

@@ -9,7 +9,14 @@ from typer import Option
 
 from halo_forge.cli import completion, options
 from halo_forge.cli.commands import Options
-from halo_forge.cli.options import JudgingOptions, ModelOptions, OutputOptions, ProblemOptions, SamplingOptions
+from halo_forge.cli.options import (
+    AgentOptions,
+    JudgingOptions,
+    ModelOptions,
+    OutputOptions,
+    ProblemOptions,
+    SamplingOptions,
+)
 from halo_forge.raft.enums import Control, Keep
 from halo_forge.types import PromptStyle
 
@@ -125,7 +132,14 @@ class CycleOptions(Options):
 
 @dataclass(frozen=True, kw_only=True)
 class RaftOptions(
-    CycleOptions, TrainingOptions, ProblemOptions, ModelOptions, SamplingOptions, JudgingOptions, OutputOptions
+    CycleOptions,
+    TrainingOptions,
+    ProblemOptions,
+    ModelOptions,
+    SamplingOptions,
+    AgentOptions,
+    JudgingOptions,
+    OutputOptions,
 ):
     """The options of ``raft train``."""
 
@@ -155,7 +169,13 @@ class RaftOptions(
     prompts: Annotated[str, options.PROMPTS] = field()
     samples: Annotated[
         int | None,
-        Option("--samples", "-n", metavar="N", help="Samples for each dev and test problem.", show_default="8"),
+        Option(
+            "--samples",
+            "-n",
+            metavar="N",
+            help="Samples for each dev and test problem.",
+            show_default="8; for an agent 1",
+        ),
     ] = None
     temperature: Annotated[
         float | None, Option(metavar="T", help="The temperature of the dev and test samples.", show_default="0.7")
@@ -183,6 +203,8 @@ Examples:
   halo-forge benchmark full --model org/model -p humaneval --cycles 3
   halo-forge benchmark full --model smollm2-135m --prompts composed \\
       --teacher HuggingFaceTB/SmolLM2-360M-Instruct
+  halo-forge benchmark full --model org/model --prompts mine --agent \\
+      --teacher http://localhost:8000/v1
 
 Run the same command again to resume a run that was stopped or killed.
 
@@ -253,8 +275,8 @@ Examples:
   halo-forge sft train --model smollm2-135m --data data/answers.jsonl
   halo-forge sft train --model org/model --data org/dataset -o models/sft
 
-The data are objects with 'prompt' and 'completion', or with 'messages' (docs/reference/training.md). models/sft then
-means the merged model.
+The data are objects with 'prompt' and 'completion', or with 'messages' and 'tools' (docs/reference/training.md).
+models/sft then means the merged model.
 """
 
 

@@ -1,0 +1,49 @@
+"""Refuses to train an agent in workspaces that contain the answers to held-out problems.
+
+Limits: between problems of different kinds or repositories, only an answer's exact text at the same path is found.
+"""
+
+from __future__ import annotations
+
+from itertools import product
+
+from halo_forge.errors import ProblemFileError, quote
+from halo_forge.project import Project
+from halo_forge.raft.split import Split, is_commit
+from halo_forge.types import Problem
+
+
+def refuse_shown_answers(parts: Split) -> None:
+    """Raise `ProblemFileError` if the workspace of a training problem shows the answer to a dev or test problem."""
+    train = [problem for problem in parts.train if problem.work is not None]
+    for held_out, advice in (
+        (parts.test, "train on another repository (--train-prompts), or on older commits"),
+        (parts.dev, "give --dev-share 0"),
+    ):
+        with_trees = [problem for problem in held_out if problem.work is not None]
+        for trained, tested in product(train, with_trees):
+            if _shows_answer(trained, tested):
+                raise ProblemFileError(
+                    f"the workspace of {quote(trained.id)} to train on can show the answer to {quote(tested.id)}, "
+                    f"which is held out; {advice}"
+                )
+
+
+def _shows_answer(trained: Problem, tested: Problem) -> bool:
+    if trained.instance is not None and tested.instance is not None:
+        return trained.instance.repository == tested.instance.repository  # a record does not say which is older
+    if is_commit(trained) and is_commit(tested) and trained.metadata["repository"] == tested.metadata["repository"]:
+        return int(trained.metadata["commit_order"]) > int(tested.metadata["commit_order"])
+    workspace, project = trained.project, tested.project
+    if workspace is None or project is None:
+        return False
+    if tested.blank is not None:
+        (path,) = project.editable
+        return tested.blank.original.rstrip() in (_shown_text(trained, workspace, path) or "").replace("\r\n", "\n")
+    changes = {path: text for path, text in project.reference.items() if text != project.text(path)}
+    return bool(changes) and all(_shown_text(trained, workspace, path) == text for path, text in changes.items())
+
+
+def _shown_text(problem: Problem, project: Project, path: str) -> str | None:
+    """A file as an agent finds it. The workspace of a repository's function has all source files."""
+    return project.text(path) if problem.blank is not None or project.is_visible(path) else None
