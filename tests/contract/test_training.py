@@ -203,8 +203,9 @@ def test_a_teachers_thinking_is_learned_only_by_a_student_that_thinks(
 
 
 def test_examples_come_back_as_they_were(tmp_path: Path) -> None:
-    several = [*EXAMPLES, Example((), (1, END)), Example((5,), (END,))]
+    several = [*EXAMPLES, Example((), (1, END)), Example((5,), (6, END, 7, 8, END), masked=((2, 3),))]
     write_examples(tmp_path / "x.jsonl", several)
+    assert (tmp_path / "x.jsonl").read_text().count("masked") == 1  # other lines are those of earlier releases
     assert read_examples(tmp_path / "x.jsonl") == several
     for line in ("{", "[]", "{}", '{"prompt": 1, "answer": []}', '{"prompt": [1], "answer": null}'):
         (tmp_path / "x.jsonl").write_text(line + "\n")

@@ -37,7 +37,7 @@ def with_default_agent(spec: _Spec, parts: Split, paths: RunPaths) -> _Spec:
     """`spec` with ``--agent`` if its problems need an agent, as in a single run. A run without one resumes as it is."""
     if spec.agent is not None or not any(problem.needs_agent for problem in (*parts.train, *parts.dev, *parts.test)):
         return spec
-    return spec if paths.has_run_without_agent() and not spec.fresh else spec.as_agent()
+    return spec if not spec.fresh and paths.has_run_without_agent() else spec.as_agent()
 
 
 def solver_of(plan: Plan) -> Solver:

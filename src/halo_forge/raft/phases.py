@@ -199,7 +199,7 @@ class Runner:
             return
         with nullcontext(model) if self.as_gguf is None else self.as_gguf(model) as runnable:
             spec = RunSpec(
-                **_explicit(self.plan.settings) | ({"tries": 1} if one_try else {}),
+                **_explicit(self.plan.settings) | ({"tries": None} if one_try else {}),
                 model=runnable,
                 model_name=self._name(model, stored_identity),
                 prompts=prompts,

@@ -68,7 +68,7 @@ def preview(
                 yield phase("cycle 1: the teacher's samples", cycle.samples, parts.train, teacher, **taught)
             else:
                 yield phase(f"cycle {number}: samples", cycle.samples, parts.train, student, **drawn)
-            yield phase(f"cycle {number}: dev", cycle.dev, parts.dev, student, **tested | {"tries": 1})
+            yield phase(f"cycle {number}: dev", cycle.dev, parts.dev, student, **tested | {"tries": None})
         yield phase("final", paths.final, parts.test, student, **tested)
         if plan.control is not None:
             yield phase("sham", paths.sham_result, parts.test, student, **tested)

@@ -160,3 +160,5 @@ def _sample_metrics(drawn: SampleFigures, prefix: str) -> Iterator[tuple[str, fl
     for tries, estimate in drawn.pass_after_tries.items():
         yield from rate_metrics(f"{prefix}/pass_after_{tries}", estimate)
     yield from rate_metrics(f"{prefix}/strict_pass_at_1", drawn.strict_pass_at_1)
+    if drawn.format_rate is not None:
+        yield from rate_metrics(f"{prefix}/format_rate", drawn.format_rate)

@@ -27,7 +27,7 @@ from halo_forge.raft.spec import NOT_FOR_RAFT, FullSettings, RaftSettings, SftSe
 from halo_forge.runs.spec import RunSettings, ScoreSettings
 
 ALL = (ProblemOptions, ModelOptions, SamplingOptions, JudgingOptions, OutputOptions)
-OF_RAFT = (*ALL, training.CycleOptions, training.TrainingOptions)
+OF_RAFT = (*ALL, AgentOptions, training.CycleOptions, training.TrainingOptions)
 COMMANDS = {
     "benchmark run": (benchmark.RunOptions, (*ALL, AgentOptions)),
     "benchmark score": (benchmark.ScoreOptions, (ProblemOptions, JudgingOptions, OutputOptions)),

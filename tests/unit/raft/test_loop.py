@@ -18,7 +18,6 @@ from halo_forge.errors import PhaseFailed, StoreError
 from halo_forge.raft import phases
 from halo_forge.raft.completion import NAME
 from halo_forge.raft.enums import Control
-from halo_forge.raft.examples import Example, write_examples
 from halo_forge.raft.loop import Cycles, choose
 from halo_forge.raft.phases import Runner, Trainer, is_complete
 from halo_forge.raft.plan import Plan, RunPaths, Sampling
@@ -123,6 +122,13 @@ def test_a_phase_is_an_ordinary_run(tmp_path: Path, monkeypatch: pytest.MonkeyPa
         runner(plan, tmp_path).sample(Path("m"), "train", Path("ids"), Sampling(8, 0.8), 7, output)
     given: Any = {"samples": 8, "k": [1, 5, 8], "temperature": 0.8, "seed": 7, "max_tokens": 9, "agent": False}
     assert specs == [RunSpec(model="m", prompts="train", only="ids", output=output, **given)]
+
+
+def test_an_agent_plays_the_dev_problems_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    specs = executed(monkeypatch, missing=0)
+    run = runner(replace(PLAN, settings=RunSettings(agent=True, max_steps=4)), tmp_path)
+    run.sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, tmp_path / "x.json", one_try=True)
+    assert [(spec.agent, spec.max_steps) for spec in specs] == [(True, 4)]
 
 
 def test_the_base_has_its_models_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -303,16 +309,15 @@ def test_a_run_goes_on_with_fewer_examples_in_memory(tmp_path: Path) -> None:
     assert place.claim(replace(PLAN, training=replace(PLAN.training, micro_batch=1))) == 0
 
 
-def test_the_sham_has_as_many_examples_as_the_cycle_that_is_tested(
+def test_the_sham_has_as_many_samples_as_the_cycle_that_is_tested(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ours = cycles(PLAN, tmp_path)
     for number in (1, 2, 3):
         here = ours.paths.cycle(number)
         here.root.mkdir()
-        write_examples(here.examples, [Example((1,), (2,))] * number)
         trained = {"training": asdict(replace(PLAN.training, batch=number, micro_batch=9))}
-        here.record.write_text(json.dumps({"settings": trained}))
+        here.record.write_text(json.dumps({"settings": trained, "selection": {"kept": number}}))
     kept: list[int] = []
     settings: list[TrainSettings] = []
     monkeypatch.setattr(Cycles, "candidates", lambda self, number: [candidate("a", index) for index in range(9)])

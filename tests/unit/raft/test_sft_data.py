@@ -28,6 +28,7 @@ class Letters:
 
     eos_token_id: int | None = END
     eos_token_ids = frozenset({END})
+    has_template = False  # so each answer is a sequence; tests/contract/test_conversations.py has real templates
 
     def __init__(self, style: PromptStyle, tag: str = "") -> None:
         self.style = style
@@ -69,7 +70,7 @@ def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., str]:
 
 
 def read(name: str, words: PromptTokenizer = CHAT, most: int = LONG) -> list[Example]:
-    return read_data(name, words, most, threading.Event())
+    return read_data(name, words, most, threading.Event()).examples
 
 
 def shown(examples: list[Example]) -> list[tuple[str, str]]:
@@ -139,6 +140,11 @@ def test_zipped_and_a_list_and_a_byte_order_mark(file: Callable[..., str]) -> No
 
 
 MESSAGE = {"role": "user", "content": "q"}
+TOOLS = [{"type": "function", "function": {"name": "f"}}]
+
+
+def calling(arguments: Any = "{}", role: str = "assistant") -> list[dict[str, Any]]:
+    return [MESSAGE, {"role": role, "tool_calls": [{"function": {"name": "f", "arguments": arguments}}]}]
 
 
 @pytest.mark.parametrize(
@@ -159,7 +165,14 @@ MESSAGE = {"role": "user", "content": "q"}
         ({"messages": [MESSAGE, {"role": "assistant"}]}, "'messages[1].content' is missing"),
         ({"messages": [MESSAGE, {"role": "assistant", "content": None}]}, "'messages[1].content' must be a string"),
         ({"messages": [MESSAGE, {"role": "gpt", "content": "a"}]}, "'messages[1].role' is none of system, user,"),
-        ({"messages": [MESSAGE, {"role": "assistant", "content": "a", "tool_calls": [{}]}]}, "'messages[1]' has tool"),
+        ({"messages": [MESSAGE, {"role": "assistant", "content": "a", "tool_calls": [{}]}]}, "'messages[1].tool_calls"),
+        ({"messages": [MESSAGE, {"role": "assistant", "content": "a", "function_call": {}}]}, "'messages[1].function"),
+        ({"messages": calling()}, "'messages[1]' has tool calls, and 'tools' is missing"),
+        ({"messages": calling(role="user"), "tools": TOOLS}, "'messages[1]' has tool calls; give it the role"),
+        ({"messages": calling("{"), "tools": TOOLS}, "'messages[1].tool_calls[0].function.arguments' must be an obj"),
+        ({"messages": calling({"x": "\ud800"}), "tools": TOOLS}, "'messages[1].tool_calls[0].function.arguments' hol"),
+        ({"messages": calling(), "tools": "f"}, "'tools' must be a list"),
+        ({"messages": calling(), "tools": TOOLS}, "the model's chat template ignores tools"),
         ({"messages": "q"}, "'messages' must be a list, not a string"),
         ({"messages": ["q"]}, "'messages[0]' must be an object"),
         ("[]", "a list, where a JSON object is needed"),
@@ -285,10 +298,10 @@ def test_a_model_that_chats(file: Callable[..., str], model_directory: Path) -> 
     found = read(name, words, context_length(model_directory))
     text = [(words._tokenizer.decode(one.prompt), words._tokenizer.decode(one.answer)) for one in found]
     first = "<|im_start|>system\ns<|im_end|>\n<|im_start|>user\nq<|im_end|>\n<|im_start|>assistant\n"
-    second = f"{first}a<|im_end|>\n<|im_start|>user\nr<|im_end|>\n<|im_start|>assistant\n"
-    assert text[:2] == [(first, "a<|im_end|>"), (second, "b<|im_end|>")]
-    assert text[2][0].endswith("<|im_start|>user\nq<|im_end|>\n<|im_start|>assistant\n")
-    assert text[2][1] == "a<|im_end|>"
+    assert text[0] == (first, "a<|im_end|>\n<|im_start|>user\nr<|im_end|>\n<|im_start|>assistant\nb<|im_end|>\n")
+    assert words._tokenizer.decode([one for one in found[0].labels if one >= 0]) == "a<|im_end|>\nb<|im_end|>\n"
+    assert text[1][0].endswith("<|im_start|>user\nq<|im_end|>\n<|im_start|>assistant\n")
+    assert text[1][1] == "a<|im_end|>"
 
 
 def test_a_base_model(file: Callable[..., str], base_directory: Path) -> None:

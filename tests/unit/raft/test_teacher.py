@@ -43,10 +43,10 @@ def test_a_wrong_option_of_the_teacher(settings: dict[str, Any], says: str) -> N
 def test_a_sample_that_is_too_long_for_the_student_takes_no_place_of_another() -> None:
     drawn = [candidate("p", index, of_base=False) for index in range(4)]
 
-    def fits(one: Any) -> bool:
-        return bool(one.sample.index == 2)
+    def unfit(one: Any) -> Dropped | None:
+        return None if one.sample.index == 2 else Dropped.TOO_LONG
 
-    for selection in (select(drawn, str, Rules(per_problem=1), fits), select_randomly(drawn, 1, 0, fits)):
+    for selection in (select(drawn, str, Rules(per_problem=1), unfit), select_randomly(drawn, 1, 0, unfit)):
         assert (selection.kept, selection.dropped[Dropped.TOO_LONG]) == ((drawn[2],), 3)
 
 

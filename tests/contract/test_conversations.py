@@ -1,0 +1,247 @@
+"""Episodes as training data, with the models' own chat templates as TRL ships them, and against TRL's SFTTrainer."""
+
+from __future__ import annotations
+
+import copy
+import json
+import threading
+from collections.abc import Callable
+from importlib.resources import files
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import halo_forge as hf
+from halo_forge.episode import AgentFormat, Call, Episode, Step
+from halo_forge.errors import SampleFileError, TemplateRefused
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.raft.conversations import THOUGHT, Encoded, Remark, Unlearnable
+from halo_forge.raft.episodes import encode_episode, episode_messages, episode_tools
+from halo_forge.raft.examples import IGNORED
+from halo_forge.raft.sft_data import read_data
+from support.agents import FIX, bash, project, said, scripted
+from support.serving import serving
+
+pytest.importorskip("trl", reason="training is not installed (trl)")
+
+import datasets
+import transformers
+import trl
+from tokenizers import Regex
+from tokenizers.pre_tokenizers import Sequence, Split
+
+from support.small_models import SMALL
+
+pytestmark = pytest.mark.filterwarnings("ignore")  # four libraries warn of each other
+
+TEMPLATES = files("trl") / "chat_templates"
+# The models have these tokens in their generation_config.json.
+ENDS = ["<|im_end|>", "<|eot_id|>", "<|call|>", "<|return|>", "<|observation|>", "<|tool_response>", "<turn|>"]
+Student = Callable[..., PromptTokenizer]
+
+
+@pytest.fixture(scope="module")
+def words(small_directory: Path) -> Any:
+    """A real tokenizer, with the end tokens of several models. Like theirs, it keeps line breaks in a row together."""
+    tokenizer = transformers.AutoTokenizer.from_pretrained(small_directory)
+    tokenizer.add_special_tokens({"additional_special_tokens": ENDS})
+    backend = tokenizer.backend_tokenizer
+    backend.pre_tokenizer = Sequence([Split(Regex(r"\n+"), "isolated"), backend.pre_tokenizer])
+    return tokenizer
+
+
+@pytest.fixture
+def student(words: Any) -> Student:
+    def with_template(name: str, **settings: Any) -> PromptTokenizer:
+        words.chat_template = (TEMPLATES / f"{name}.jinja").read_text()
+        return PromptTokenizer(words, set(words.convert_tokens_to_ids(ENDS)), SamplingSettings(**settings), name)
+
+    return with_template
+
+
+def read(rows: list[dict[str, Any]], tokenizer: PromptTokenizer, folder: Path) -> Encoded:
+    (folder / "rows.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
+    return read_data(str(folder / "rows.jsonl"), tokenizer, 10_000, threading.Event())
+
+
+def learned(encoded: Encoded, words: Any) -> list[str]:
+    """The text in the loss, for each sequence."""
+    return [words.decode([token for token in one.labels if token != IGNORED]) for one in encoded.examples]
+
+
+# Against TRL
+
+
+@pytest.fixture(scope="module")
+def exported(tmp_path_factory: pytest.TempPathFactory) -> list[dict[str, Any]]:
+    """The rows that ``data export`` makes of three episodes. The last one has two calls in one reply."""
+    folder = tmp_path_factory.mktemp("exported")
+    scripts = {
+        "[a]": [FIX],
+        "[b]": ["cat twice.py", said("", bash("echo 'ü \"你好\"'\nfalse")), FIX],
+        "[c]": [said("Both.", bash("ls"), bash(FIX))],
+    }
+    problems = folder / "problems.jsonl"
+    problems.write_text("".join(json.dumps(project(name)) + "\n" for name in "abc"))
+    with serving(scripted(scripts), context=40_000) as server:
+        result = hf.run(server.url, problems, agent=True, output=folder / "result.json")
+    hf.export(result, prompts=problems, output=folder / "sft.jsonl")
+    return [json.loads(line) for line in (folder / "sft.jsonl").read_text().splitlines()]
+
+
+@pytest.mark.parametrize(
+    ("template", "count", "thinks"),
+    [
+        ("qwen2_5", 3, False),
+        ("qwen3_coder", 3, False),
+        ("llama3_1", 2, False),  # takes one call in a reply
+        ("qwen3", 3, True),
+        ("qwen3_5_think", 3, True),
+    ],
+)
+def test_tokens_and_loss_masks_are_those_of_trl(
+    exported: list[dict[str, Any]],
+    student: Student,
+    words: Any,
+    tmp_path: Path,
+    template: str,
+    count: int,
+    thinks: bool,
+) -> None:
+    rows = copy.deepcopy(exported[:count])
+    for message in (message for row in rows for message in row["messages"]):
+        if thinks and message["role"] == "assistant":
+            message["reasoning_content"] = "Let me think."
+    ours = read(rows, student(template), tmp_path).examples
+
+    config = transformers.LlamaConfig(**SMALL | {"vocab_size": len(words), "num_hidden_layers": 1})
+    trainer = trl.SFTTrainer(
+        transformers.LlamaForCausalLM(config),
+        trl.SFTConfig(str(tmp_path), assistant_only_loss=True, max_length=None, use_cpu=True, bf16=False),
+        train_dataset=datasets.load_dataset(
+            "json", data_files=str(tmp_path / "rows.jsonl"), split="train", cache_dir=str(tmp_path / "cache")
+        ),
+        processing_class=copy.deepcopy(words),
+    )
+    theirs = [trainer.data_collator([row]) for row in trainer.train_dataset]
+    assert len(ours) == count
+    assert [one.input_ids for one in ours] == [one["input_ids"][0].tolist() for one in theirs]
+    assert [one.labels for one in ours] == [one["labels"][0].tolist() for one in theirs]
+
+
+# What is learned
+
+
+def episode(thinks: bool = False, form: AgentFormat = AgentFormat.TOOLS) -> Episode:
+    """Two commands with a format error between them, and a last reply."""
+    steps = (
+        Step("TEXT1", (Call("c00000001", "COMMAND1", "OUTPUT1"),), "THOUGHT1" if thinks else None),
+        Step("MISTAKE", format_error="COMPLAINT"),
+        Step("TEXT2", (Call("c00000002", "COMMAND2", "OUTPUT2"),), "THOUGHT2" if thinks else None),
+        Step("TEXT3", (), "THOUGHT3" if thinks else None),
+    )
+    return Episode(form, "SYSTEM", "TASK", steps)
+
+
+def check_sequences(tokenizer: PromptTokenizer, words: Any, played: Episode) -> Encoded:
+    """Each reply is learned behind the prompt that the model would get, with its end token, and nothing else is."""
+    encoded = encode_episode(tokenizer, played, "x")
+    task, rest = episode_messages(played)
+    if tokenizer.thinking_marks is None:  # such a model has no thinking to get back
+        rest = [{key: value for key, value in message.items() if key != THOUGHT} for message in rest]
+    prompts = [tokenizer.render_messages([*task, *rest[:at]], episode_tools(played), "x") for at in (0, 2, 4)]
+    starts = [(one, start) for one in encoded.examples for start in (0, *(end for _, end in one.masked))]
+    assert [words.decode([*one.prompt, *one.answer[:start]]) for one, start in starts] == prompts
+    text = "".join(learned(encoded, words))
+    assert not any(word in text for word in ("SYSTEM", "TASK", "OUTPUT", "MISTAKE", "COMPLAINT"))
+    assert sum(map(text.count, ENDS)) == 3
+    assert text.count("COMMAND") == (2 if played.format is AgentFormat.TOOLS else 0)
+    assert text.count("TEXT") + encoded.remarks[Remark.TEXT] == 3
+    assert text.count("THOUGHT") + encoded.remarks[Remark.THINKING] == (3 if played.steps[0].reasoning else 0)
+    assert len(encoded.examples) == 1 + encoded.remarks[Remark.SPLIT]
+    return encoded
+
+
+@pytest.mark.parametrize(
+    ("template", "played", "settings", "remarks"),
+    [
+        ("smollm2", episode(form=AgentFormat.TEXT), {}, {}),
+        ("qwen2_5", episode(thinks=True), {}, {Remark.THINKING: 3}),
+        ("qwen3", episode(), {}, {}),
+        ("qwen3", episode(thinks=True), {"thinking": False}, {Remark.THINKING: 3, Remark.SPLIT: 2}),
+        ("qwen3", episode(thinks=True, form=AgentFormat.TEXT), {}, {Remark.SPLIT: 2}),
+        ("deepseek_r1_distill", episode(thinks=True, form=AgentFormat.TEXT), {}, {Remark.SPLIT: 2}),
+        ("llama3_1", episode(), {}, {Remark.TEXT: 2}),
+        ("glm4moe", episode(thinks=True), {}, {}),
+        ("gptoss", episode(), {}, {}),
+    ],
+)
+def test_an_episode_is_one_sequence_unless_the_template_rewrites_it(
+    student: Student, words: Any, template: str, played: Episode, settings: dict[str, Any], remarks: dict[Remark, int]
+) -> None:
+    assert +check_sequences(student(template, **settings), words, played).remarks == remarks
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("played", [episode(), episode(thinks=True), episode(thinks=True, form=AgentFormat.TEXT)])
+def test_every_template_learns_the_replies_or_refuses(student: Student, words: Any, played: Episode) -> None:
+    names = [file.name.removesuffix(".jinja") for file in TEMPLATES.iterdir() if file.name.endswith(".jinja")]
+    checked = 0
+    for name in (name for name in names if not name.endswith("_training")):
+        try:
+            check_sequences(student(name), words, played)
+        except (Unlearnable, TemplateRefused):
+            continue
+        except AssertionError as error:
+            raise AssertionError(name) from error
+        checked += 1
+    assert checked > 3
+
+
+def row_with_other_tools() -> dict[str, Any]:
+    """A conversation as OpenAI's API has it: arguments as JSON text, and no text beside the calls."""
+    calls = [
+        {"id": "1", "type": "function", "function": {"name": "read", "arguments": '{"path": "a.py", "lines": [1, 9]}'}},
+        {"id": "2", "type": "function", "function": {"name": "todo", "arguments": "{}"}},
+    ]
+    messages = [
+        {"role": "user", "content": "TASK", "tool_calls": None},
+        {"role": "assistant", "content": "WRONG", "weight": 0},
+        {"role": "user", "content": "Again."},
+        {"role": "assistant", "content": None, "tool_calls": calls},
+        {"role": "tool", "content": "OUTPUT<|im_end|>", "tool_call_id": "1"},
+        {"role": "tool", "content": "", "tool_call_id": "2"},
+        {"role": "assistant", "content": "Done.<|im_end|>"},
+    ]
+    tools = [
+        {"type": "function", "function": {"name": name, "description": f"ABOUT {name}"}} for name in ("read", "todo")
+    ]
+    return {"messages": messages, "tools": json.dumps(tools)}
+
+
+def test_any_tools_are_learned(student: Student, words: Any, tmp_path: Path) -> None:
+    encoded = read([row_with_other_tools()], student("qwen2_5"), tmp_path)
+    assert learned(encoded, words) == [
+        '<tool_call>\n{"name": "read", "arguments": {"path": "a.py", "lines": [1, 9]}}\n</tool_call>\n'
+        '<tool_call>\n{"name": "todo", "arguments": {}}\n</tool_call><|im_end|>\nDone.<|im_end|>'
+    ]
+    prompt = words.decode(encoded.examples[0].prompt)
+    assert all(text in prompt for text in ("ABOUT read", "ABOUT todo", "WRONG"))
+
+
+@pytest.mark.parametrize(
+    ("template", "says"),
+    [
+        ("smollm2", "rows.jsonl:1: the model's chat template ignores tools"),
+        ("lfm2", r"leaves out 'messages\[3\].tool_calls\[0\]'"),
+        ("gptoss", r"leaves out 'messages\[3\].tool_calls\[1\]'"),
+        ("llama3_1", "rows.jsonl:1: This model only supports single tool-calls"),
+    ],
+)
+def test_a_call_that_the_template_cannot_show_is_refused(
+    student: Student, tmp_path: Path, template: str, says: str
+) -> None:
+    with pytest.raises((SampleFileError, TemplateRefused), match=says):
+        read([row_with_other_tools()], student(template), tmp_path)
