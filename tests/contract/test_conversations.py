@@ -190,8 +190,11 @@ def test_every_template_learns_the_replies_or_refuses(student: Student, words: A
     names = [file.name.removesuffix(".jinja") for file in TEMPLATES.iterdir() if file.name.endswith(".jinja")]
     checked = 0
     for name in (name for name in names if not name.endswith("_training")):
+        tokenizer = student(name)
         try:
-            check_sequences(student(name), words, played)
+            if "TASK" not in tokenizer.render_messages([{"role": "user", "content": "TASK"}], (), name):
+                continue  # some templates of vision models take only lists as content
+            check_sequences(tokenizer, words, played)
         except (Unlearnable, TemplateRefused):
             continue
         except AssertionError as error:

@@ -96,7 +96,7 @@ def test_a_student_learns_a_teachers_episodes(halo: CommandLine, tokenizer: Any,
     assert not summary["test"]["apart"]
     assert "1 episode was too long to train on" in " ".join(answer.out.split())
     final = halo.json("out/final.json")
-    assert (final["model"], final["agent"]["commands"]) == ("cycle_1", 0 if options else 3)
+    assert (final["run"]["model"]["name"], final["agent"]["commands"]) == ("cycle_1", 0 if options else 3)
     assert not list((halo.directory / "out").rglob("tmp.*"))
     if options:
         assert summary["sham"]["selection"]["kept"] == 3
