@@ -20,7 +20,7 @@ _RECEIVE, _SEND, _IS_VALID, _ADD_FD = 0xC0502100, 0xC0182101, 0x80082102, 0x4018
 _NOTIFICATION, _RESPONSE, _NEW_FD, _ID = Struct("QI4xi12x6Q"), Struct("QqiI"), Struct("QIIII"), Struct("Q")
 _FLAG_CONTINUE, _FLAG_REPLACE, _FLAG_ANSWER = 1, 1, 2
 _MAX_ADDRESS = 1 << 62
-_EMPTY_NOTIFICATION = bytes(_NOTIFICATION.size)
+_CHUNK_BYTES = 8192
 _BUFFERS = [(bytearray(size), bytes(size)) for size in (256, 4096)]  # for most paths, and for the longest
 
 
@@ -36,8 +36,14 @@ def signed(argument: int) -> int:
 
 def read_file(path: bytes) -> bytes:
     """The content of a file in /proc."""
-    with open(path, "rb", buffering=0) as file:
-        return file.readall()
+    fd = os.open(path, os.O_RDONLY)  # a file object would make twice as many system calls
+    try:
+        chunks = []
+        while chunk := os.read(fd, _CHUNK_BYTES):
+            chunks.append(chunk)
+        return b"".join(chunks)
+    finally:
+        os.close(fd)
 
 
 def field(path: bytes, name: bytes) -> bytes:
@@ -45,50 +51,52 @@ def field(path: bytes, name: bytes) -> bytes:
     return read_file(path).partition(b"\n%s:" % name)[2].split(None, 1)[0]
 
 
-class Memory:
-    """An open /proc/PID/mem of the thread that made the last call, kept because that thread often makes the next."""
-
-    def __init__(self) -> None:
-        self.thread = self.fd = -1
-
-    def close(self) -> None:
-        """Close the file. Call this before a clone or an exec, after which the thread id may refer to other memory."""
-        if self.fd >= 0:
-            os.close(self.fd)
-            self.thread = self.fd = -1
-
-
 class Caller:
-    """One stopped system call. Methods raise OSError if the calling thread has ended or was interrupted.
+    """The stopped system call that was received last. Methods raise OSError if its thread has ended or was interrupted.
+
+    Every `ioctl` on the way of a call gets a bytearray. For bytes, Python first formats and discards an error message.
 
     Attributes:
         thread: the id of the thread that made it.
         number, arguments: the number and the arguments of the system call.
     """
 
-    __slots__ = ("_held", "_id", "_listener", "_memory", "arguments", "number", "thread")
-
-    def __init__(self, listener: int, memory: Memory) -> None:
+    def __init__(self, listener: int) -> None:
         self._listener = listener
-        self._id, self.thread, self.number, *self.arguments = _NOTIFICATION.unpack(
-            ioctl(listener, _RECEIVE, _EMPTY_NOTIFICATION)
-        )
-        self._memory = memory
+        self._id = self.thread = self.number = 0
+        self.arguments: tuple[int, ...] = ()
         self._held: list[int] = []
+        self._memory = -1  # the thread's open /proc/PID/mem, kept because that thread often makes the next call
+
+    def receive(self) -> None:
+        """Take the next call that waits."""
+        notification = bytearray(_NOTIFICATION.size)
+        ioctl(self._listener, _RECEIVE, notification)
+        fields = _NOTIFICATION.unpack(notification)
+        if fields[1] != self.thread:
+            self.forget_memory()
+        self._id, self.thread, self.number = fields[:3]
+        self.arguments = fields[3:]
 
     def hold(self, fd: int) -> int:
-        """Keep a descriptor open until `close`."""
+        """Keep a descriptor open until `release`."""
         self._held.append(fd)
         return fd
 
-    def close(self) -> None:
-        for fd in self._held:
-            os.close(fd)
+    def release(self) -> None:
+        while self._held:
+            os.close(self._held.pop())
+
+    def forget_memory(self) -> None:
+        """Call this at a clone or an exec, after which the thread id may refer to other memory."""
+        if self._memory >= 0:
+            os.close(self._memory)
+            self._memory = -1
 
     def is_waiting(self) -> bool:
         """Whether the thread still waits for an answer."""
         try:
-            ioctl(self._listener, _IS_VALID, _ID.pack(self._id))
+            ioctl(self._listener, _IS_VALID, bytearray(_ID.pack(self._id)))
         except OSError:
             return False
         return True
@@ -131,13 +139,12 @@ class Caller:
     def _open_memory(self, address: int) -> int:
         if address > _MAX_ADDRESS:
             raise error(errno.EFAULT)
-        memory = self._memory
-        if memory.thread != self.thread:
-            memory.close()
-            memory.fd = os.open(b"/proc/%d/mem" % self.thread, os.O_RDWR)
-            ioctl(self._listener, _IS_VALID, _ID.pack(self._id))  # so the thread id has not been reused
-            memory.thread = self.thread
-        return memory.fd
+        if self._memory < 0:
+            self._memory = os.open(b"/proc/%d/mem" % self.thread, os.O_RDWR)
+            if not self.is_waiting():  # so the thread id may have been reused
+                self.forget_memory()
+                raise error(errno.ENOENT)
+        return self._memory
 
     def give(self, fd: int, flags: int) -> int:
         """Make the stopped system call return a copy of `fd`. Of `flags`, only O_CLOEXEC is used.
@@ -164,6 +171,7 @@ class Caller:
 
     def answer(self, result: int, error_number: int = 0) -> None:
         """Resume the calling thread with a handler's result or an error."""
-        if result != ANSWERED:
-            flags = _FLAG_CONTINUE if result == CONTINUE else 0
-            ioctl(self._listener, _SEND, _RESPONSE.pack(self._id, max(result, 0), -error_number, flags))
+        if result >= 0:
+            ioctl(self._listener, _SEND, bytearray(_RESPONSE.pack(self._id, result, -error_number, 0)))
+        elif result == CONTINUE:
+            ioctl(self._listener, _SEND, bytearray(_RESPONSE.pack(self._id, 0, 0, _FLAG_CONTINUE)))

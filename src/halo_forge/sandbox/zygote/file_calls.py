@@ -6,7 +6,6 @@ job's user id, so permissions are checked as usual. The calls without ``at`` exi
 
 from __future__ import annotations
 
-import ctypes
 import errno
 import os
 import resource
@@ -14,7 +13,7 @@ from stat import S_IFMT, S_IFREG, S_IMODE, S_ISDIR, S_ISFIFO, S_ISLNK, S_ISREG
 
 from .caller import ANSWERED, CONTINUE, error, signed
 from .syscalls import syscall
-from .view import AT_FDCWD, DEVICE, WRITE
+from .view import AT_FDCWD, DEVICE, WRITE, descriptor_status, file_status
 
 TYPE_CHECKING = False  # importing typing takes longer than all that is done here
 if TYPE_CHECKING:
@@ -29,7 +28,6 @@ _NEW_FILE = os.O_CREAT | os.O_EXCL
 _UNNAMED = os.O_TMPFILE & ~os.O_DIRECTORY
 _LISTABLE = 0o500  # a directory keeps these permissions, so that its content can be measured
 _TIMES_BYTES = 32
-_stat = ctypes.create_string_buffer(144 if os.uname().machine == "x86_64" else 128)
 
 
 class FileCalls:
@@ -113,12 +111,22 @@ class FileCalls:
                 os._exit(0)
         return ANSWERED
 
-    def newfstatat(self, caller: Caller, at: int, path: int, result: int, flags: int, *_: int) -> int:
-        node = self._find(caller, at, path, flags)
-        if not node.mode:
+    def newfstatat(self, caller: Caller, at: int, address: int, result: int, flags: int, *_: int) -> int:
+        """Most calls of a job are this one, so it asks the kernel only once."""
+        at = signed(at)
+        path = caller.string(address) if address else b""
+        if not path and flags & _EMPTY_PATH:
+            if at != AT_FDCWD:  # this is how glibc 2.33 to 2.38 implements fstat()
+                caller.write(result, descriptor_status(caller, at))
+                return 0
+            path = b"."
+        node = self._view.find(caller, at, path, follow=not flags & _NOFOLLOW)
+        status = node.status
+        if node.mode and not status:
+            status = file_status(node.real, _NOFOLLOW if node.link else 0)
+        if not status:
             raise error(errno.ENOENT)
-        syscall(self._numbers["newfstatat"], AT_FDCWD, node.real, _stat, _NOFOLLOW if node.link else 0)
-        caller.write(result, _stat.raw)
+        caller.write(result, status)
         return 0
 
     def faccessat2(self, caller: Caller, at: int, path: int, mode: int, flags: int, *_: int) -> int:

@@ -10,7 +10,7 @@ import errno
 import os
 from fcntl import ioctl
 
-from .caller import Caller, Memory
+from .caller import Caller
 from .file_calls import FileCalls
 from .process_calls import ProcessCalls
 from .socket_calls import SocketCalls
@@ -57,15 +57,16 @@ class Monitor:
 
             handlers |= AliasCalls(view, Restarter(token, lambda pid: pid in tops())).handlers()
         self._handlers = {number: handlers[name] for name, number in numbers.items()}
-        self._memory = Memory()
+        self._caller = Caller(self.listener)
         self._change_memory = {numbers.get(name) for name in ("clone", "fork", "vfork", "execve", "execveat")}
-        self._undelivered: dict[int, tuple[int, list[int]]] = {}  # thread -> a change that was made for it
+        self._undelivered: dict[int, tuple[int, tuple[int, ...]]] = {}  # thread -> a change that was made for it
 
     def listen(self, listener: int) -> None:
         """Start monitoring a new job, given the listener descriptor of its seccomp filter."""
         self.stop()
         self._view.forget_directories()
         self.listener = listener
+        self._caller = Caller(listener)
         try:  # noqa: SIM105 - importing contextlib takes longer than all that is done here
             ioctl(listener, _SET_FLAGS, _SYNC_WAKE_UP)  # caller and monitor take turns on one CPU
         except OSError:
@@ -77,12 +78,13 @@ class Monitor:
             os.close(self.listener)
             self.listener = -1
             self._undelivered.clear()
-            self._memory.close()
+            self._caller.forget_memory()
 
     def answer(self) -> None:
         """Handle the next stopped system call, and resume the thread that made it."""
+        caller = self._caller
         try:
-            caller = Caller(self.listener, self._memory)
+            caller.receive()
         except OSError:
             return  # it was interrupted
         call = caller.number, caller.arguments
@@ -102,6 +104,6 @@ class Monitor:
             # Handlers that change something return None, and must not run twice.
             if result is None:
                 self._undelivered[caller.thread] = call
-        caller.close()
+        caller.release()
         if caller.number in self._change_memory:
-            self._memory.close()
+            caller.forget_memory()

@@ -7,9 +7,11 @@ it is used, because the monitor makes all of a job's changes to the file system,
 
 from __future__ import annotations
 
+import ctypes
 import errno
 import os
-from stat import S_IFLNK, S_ISDIR, S_ISLNK
+from _struct import Struct
+from stat import S_IFDIR, S_IFLNK, S_ISDIR, S_ISLNK
 
 from .caller import error
 
@@ -31,7 +33,9 @@ can be changed.
 # Two more kinds of access, for the directories of processes in /proc
 _OWN_PROCESS = 4
 _OTHER_PROCESS = 5
+_OF_PROCESSES = (_OWN_PROCESS, _OTHER_PROCESS)
 AT_FDCWD = -100
+AT_SYMLINK_NOFOLLOW = 0x100
 _MAX_LINKS = 40
 _MAX_NAMES = 1024  # of a path and its links together, so that no call keeps the monitor busy for long
 _MAX_CACHED = 4096  # each fork of the zygote gets slower as its memory grows
@@ -41,6 +45,13 @@ _OF_OTHER_PROCESSES = frozenset((b"cmdline", b"comm", b"stat", b"statm", b"statu
 _OF_OWN_PROCESS = _OF_OTHER_PROCESSES | frozenset(
     b"auxv cwd environ exe fd fdinfo io limits maps mem schedstat smaps smaps_rollup task".split()
 )
+_NOT_NAMES = (b"", b".", b"..")
+_SLASH = ord("/")
+
+# The number of newfstatat, and the size of the kernel's struct stat with the position of st_mode in it
+_NEWFSTATAT, _STAT = (262, Struct("24xI116x")) if os.uname().machine == "x86_64" else (79, Struct("16xI108x"))
+_status = ctypes.create_string_buffer(_STAT.size)
+_syscall = ctypes.PyDLL(None, use_errno=True).syscall  # unlike CDLL, it spends no time on releasing the GIL
 
 
 class Node:
@@ -50,9 +61,10 @@ class Node:
         path: its path in the view; empty for the root.
         mode: its type; 0 if there is no such file, but its directory exists.
         link: its target, if it is a symbolic link.
+        status: its ``struct stat``, if that was read for the current call. A remembered node has none.
     """
 
-    __slots__ = ("access", "link", "mode", "path", "real")
+    __slots__ = ("access", "link", "mode", "path", "real", "status")
 
     def __init__(self, path: bytes, real: bytes, access: int, mode: int, link: bytes = b"") -> None:
         self.path = path
@@ -60,6 +72,7 @@ class Node:
         self.access = access
         self.mode = mode
         self.link = link
+        self.status = b""
 
 
 class View:
@@ -74,14 +87,16 @@ class View:
         self._aliases = aliases
         self._table = table
         self._is_member = is_member
-        self._root = _stat_node(b"", *table[b"/"])
+        self._root = Node(b"", *table[b"/"], S_IFDIR)
         self._writable = tuple({real + b"/" for real, access in table.values() if access == WRITE})
-        self._cache: dict[bytes, Node] = {}  # path -> what it names, if no job can change that
+        self._fixed: dict[bytes, Node] = {}  # path without links -> what it names, if no job can change that
         self._directories: dict[bytes, Node] = {}  # path without links -> a directory that a job may change
+        self._parents: dict[bytes, Node] = {}  # path as a job has spelled it -> a directory
 
     def forget_directories(self) -> None:
         """Call this before each job, and whenever a job moves or removes a directory."""
         self._directories.clear()
+        self._parents.clear()
 
     def find(self, caller: Caller, directory: int, path: bytes, *, follow: bool) -> Node:
         """Resolve `path` relative to the caller's descriptor `directory`. The last component need not exist.
@@ -89,32 +104,38 @@ class View:
         Args:
             follow: whether to follow the last name if it is a symbolic link.
         """
-        known = self._cache.get(path)
-        if known is not None and not (known.link and follow):
-            return known
         if not path:
             raise error(errno.ENOENT)
-        if path[0] != ord("/"):
-            start = self.alias(os.readlink(_link_of(caller, directory)))
-            if not start.startswith(b"/"):
+        if path[0] != _SLASH:
+            start = os.readlink(_link_of(caller, directory))
+            if start[0] != _SLASH:
                 raise error(errno.ENOTDIR)
-            path = start + b"/" + path
+            path = self.alias(start) + b"/" + path
 
-        # A job often works in one directory. If that is known, only the last name has to be resolved.
+        # Most calls name a file in a directory that the job has used before. Then only the last name is resolved.
         above, _, name = path.rpartition(b"/")
-        if name not in (b"", b".", b"..") and (parent := self._directories.get(above)) is not None:
-            node = self._child(caller, parent, name)
+        if name not in _NOT_NAMES:
+            node = self._child(caller, self._parents.get(above) or self._parent(caller, above), name)
             if not (node.link and follow):
                 return node
-        return self._walk(caller, path, follow)
+        return self._walk(caller, path, follow)[0]
 
-    def _walk(self, caller: Caller, path: bytes, follow: bool) -> Node:
-        """Resolve an absolute path name by name. The loop is hot, so its steps are not functions of their own."""
+    def _parent(self, caller: Caller, path: bytes) -> Node:
+        """Resolve the path of a directory, and remember it if possible."""
+        node, is_stable = self._walk(caller, path + b"/.", True)
+        if is_stable:
+            _remember(self._parents, path, node)
+        return node
+
+    def _walk(self, caller: Caller, path: bytes, follow: bool) -> tuple[Node, bool]:
+        """Resolve an absolute path name by name.
+
+        Also returns whether the way is stable: the same for every process, until a directory is moved or removed.
+        """
         names = path.rstrip(b"/").split(b"/")[::-1]  # a stack of the names that are left
         nodes = [self._root]  # from the root to where the walk is
         must_be_directory = path.endswith(b"/")
-        is_fixed = True  # whether all names on the way are cached
-        cache = self._cache
+        is_stable = True
         links = 0
         steps = 0
         while names:
@@ -125,28 +146,24 @@ class View:
             parent = nodes[-1]
             if not S_ISDIR(parent.mode):
                 raise error(errno.ENOTDIR if parent.mode else errno.ENOENT)
-            if not name or name == b".":
-                continue
-            if name == b"..":
-                if len(nodes) > 1:  # the root is its own parent
+            if name in _NOT_NAMES:
+                if name == b".." and len(nodes) > 1:  # the root is its own parent
                     nodes.pop()
                 continue
 
-            node = cache.get(parent.path + b"/" + name)
-            if node is None:
-                node = self._child(caller, parent, name)
-                is_fixed = False
+            node = self._child(caller, parent, name)
+            if node.access in _OF_PROCESSES or (node.link and node.access == WRITE):
+                is_stable = False
             if not node.link:
                 nodes.append(node)
                 continue
 
             if not names:  # the path ends with a link
-                is_fixed = False  # the result depends on `follow`
                 if not (follow or must_be_directory):
                     nodes.append(node)
                     break
                 if parent.access == _OWN_PROCESS and parent.path.endswith(b"/fd"):
-                    return self.descriptor(caller, int(name))  # its target may have no path
+                    return self.descriptor(caller, int(name)), False  # its target may have no path
 
             # Follow the link: the names of its target come next.
             links += 1
@@ -159,13 +176,7 @@ class View:
         found = nodes[-1]
         if must_be_directory and found.mode and not S_ISDIR(found.mode):
             raise error(errno.ENOTDIR)
-        if is_fixed and len(path) <= _MAX_CACHED_PATH:
-            _remember(cache, path, found)
-        if len(nodes) > 1:
-            parent = nodes[-2]
-            if parent.access == WRITE and len(parent.path) <= _MAX_CACHED_PATH:
-                _remember(self._directories, parent.path, parent)
-        return found
+        return found, is_stable
 
     def descriptor(self, caller: Caller, number: int) -> Node:
         """The file that a descriptor of the caller refers to now. It may have no name."""
@@ -201,8 +212,10 @@ class View:
         return node.access == WRITE and self._table[node.path][0] in self._aliases
 
     def _child(self, caller: Caller, parent: Node, name: bytes) -> Node:
-        """Resolve one name in a directory, without following a link. Caches the result if no job can change it."""
+        """Resolve one name in a directory, without following a link."""
         path = parent.path + b"/" + name
+        if node := self._fixed.get(path) or self._directories.get(path):
+            return node
         if path in self._table:
             node = _stat_node(path, *self._table[path])
         elif parent.access in (READ, WRITE):
@@ -212,7 +225,9 @@ class View:
         else:
             raise error(errno.ENOENT)
         if node.mode and not self.may_change(node):
-            _remember(self._cache, path, node)
+            _remember(self._fixed, path, node)
+        elif S_ISDIR(node.mode):
+            _remember(self._directories, path, node)
         return node
 
     def _in_proc(self, caller: Caller, parent: Node, name: bytes, path: bytes) -> Node:
@@ -236,10 +251,28 @@ class View:
         raise error(errno.ENOENT)
 
 
+def file_status(real: bytes, flags: int) -> bytes:
+    """The kernel's ``struct stat`` of a file, as a job expects it; empty if there is no such file."""
+    if _syscall(_NEWFSTATAT, AT_FDCWD, real, _status, flags) == 0:
+        return _status.raw
+    if (number := ctypes.get_errno()) != errno.ENOENT:
+        raise error(number)
+    return b""
+
+
+def descriptor_status(caller: Caller, number: int) -> bytes:
+    """The ``struct stat`` of the file that a descriptor of the caller refers to."""
+    if not (status := file_status(_link_of(caller, number), 0)):
+        raise error(errno.EBADF)
+    return status
+
+
 def _remember(cache: dict[bytes, Node], path: bytes, node: Node) -> None:
-    if len(cache) >= _MAX_CACHED:
-        cache.clear()
-    cache[path] = node
+    if len(path) <= _MAX_CACHED_PATH and len(node.path) <= _MAX_CACHED_PATH:
+        if len(cache) >= _MAX_CACHED:
+            cache.clear()
+        node.status = b""  # sizes and times change
+        cache[path] = node
 
 
 def _link_of(caller: Caller, number: int) -> bytes:
@@ -250,8 +283,9 @@ def _link_of(caller: Caller, number: int) -> bytes:
 
 
 def _stat_node(path: bytes, real: bytes, access: int) -> Node:
-    try:
-        mode = os.lstat(real).st_mode
-    except FileNotFoundError:
+    if not (status := file_status(real, AT_SYMLINK_NOFOLLOW)):
         return Node(path, real, access, 0)
-    return Node(path, real, access, mode, os.readlink(real) if S_ISLNK(mode) else b"")
+    (mode,) = _STAT.unpack(status)
+    node = Node(path, real, access, mode, os.readlink(real) if S_ISLNK(mode) else b"")
+    node.status = status
+    return node
