@@ -1,12 +1,24 @@
-"""The line below each heading of RESULTS.md: when and on what something was measured."""
+"""What the benchmarks ask the machine: CPU time, and the line of RESULTS.md that says when and on what they ran."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 import platform
 from datetime import date
 
+import psutil
+
 from halo_forge import __version__
+
+
+def cpu_s() -> float:
+    """The CPU time of this process and all its descendants, including the sandbox's processes that stand by."""
+    total = 0.0
+    for process in (psutil.Process(), *psutil.Process().children(recursive=True)):
+        with contextlib.suppress(psutil.NoSuchProcess):
+            total += sum(process.cpu_times()[:4])  # with the children that it has waited for
+    return total
 
 
 def measured_on(load: float | None = None, *more: str) -> str:

@@ -52,6 +52,29 @@ def compared(record: dict[str, Any], recorded: dict[str, Any], resolved: bool) -
     return {kind: (sum(one == other for one, other in both), len(both)) for kind, both in pairs.items()}
 
 
+def replay(results: Path, ids: list[str], sandbox: str, output: str | Path) -> list[str]:
+    """Replay these trajectories. Returns a line for each kind of thing that was compared."""
+    recorded = {name: json.loads((results / f"trajs/{name}/{name}.traj.json").read_text()) for name in ids}
+    scripts = {}
+    for one in recorded.values():
+        task = one["messages"][1]["content"].partition("</pr_description>")[0]
+        scripts[task] = [said(message["content"]) for message in one["messages"][2::2]]
+    with tempfile.TemporaryDirectory() as directory, serving(scripted(scripts), context=1_000_000) as server:
+        config, only = Path(directory, "config.yaml"), Path(directory, "ids.txt")
+        config.write_text(json.dumps(recorded[ids[0]]["info"]["config"]))  # JSON is YAML
+        only.write_text("\n".join(ids))
+        settings = {"only": only, "agent_config": config, "sandbox": sandbox, "output": output}
+        result = hf.run(server.url, "swe-bench-verified", concurrency=1, workers=1, **settings)
+    rows = []
+    for record in result.records():
+        name = record["problem_id"]
+        resolved = json.loads((results / f"logs/{name}/report.json").read_text())["resolved"]
+        rows.append(compared(record, recorded[name], resolved))
+    return [
+        f"{kind}: {sum(row[kind][0] for row in rows)} of {sum(row[kind][1] for row in rows)} equal" for kind in rows[0]
+    ]
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("results", type=Path)
@@ -59,24 +82,7 @@ def main() -> None:
     parser.add_argument("--sandbox", default="auto")
     parser.add_argument("--output", default="replay.json")
     given = parser.parse_args()
-    recorded = {name: json.loads((given.results / f"trajs/{name}/{name}.traj.json").read_text()) for name in given.ids}
-    scripts = {}
-    for one in recorded.values():
-        task = one["messages"][1]["content"].partition("</pr_description>")[0]
-        scripts[task] = [said(message["content"]) for message in one["messages"][2::2]]
-    with tempfile.TemporaryDirectory() as directory, serving(scripted(scripts), context=1_000_000) as server:
-        config, only = Path(directory, "config.yaml"), Path(directory, "ids.txt")
-        config.write_text(json.dumps(recorded[given.ids[0]]["info"]["config"]))  # JSON is YAML
-        only.write_text("\n".join(given.ids))
-        settings = {"only": only, "agent_config": config, "sandbox": given.sandbox, "output": given.output}
-        result = hf.run(server.url, "swe-bench-verified", concurrency=1, workers=1, **settings)
-    rows = []
-    for record in result.records():
-        name = record["problem_id"]
-        resolved = json.loads((given.results / f"logs/{name}/report.json").read_text())["resolved"]
-        rows.append(compared(record, recorded[name], resolved))
-    for kind in rows[0]:
-        print(f"{kind}: {sum(row[kind][0] for row in rows)} of {sum(row[kind][1] for row in rows)} equal")
+    print(*replay(given.results, given.ids, given.sandbox, given.output), sep="\n")
 
 
 if __name__ == "__main__":

@@ -11,13 +11,12 @@ patch, making the tree, the script, and halo-forge's own work.
 from __future__ import annotations
 
 import argparse
-import contextlib
 import functools
 import subprocess
 import tempfile
 from pathlib import Path
 
-import psutil
+from machine import cpu_s
 
 from halo_forge._util.cache import directory_bytes
 from halo_forge._util.scripts import shell_script
@@ -62,19 +61,11 @@ def _seconds(line: str) -> float:
 
 def judged_seconds(judge: OpenJudge, instance: Instance) -> float:
     """The CPU time of a verdict on the gold patch, in all processes of halo-forge."""
-    started = _cpu_of_all_processes()
+    started = cpu_s()
     verdict = instances(judge).verify(instance, Sample(instance.name, 0, instance.gold, SampleForm.PATCH))
     if not verdict.passed:
         raise JudgeError(f"the gold patch is flaky: {verdict.detail}")
-    return _cpu_of_all_processes() - started
-
-
-def _cpu_of_all_processes() -> float:
-    total = 0.0
-    for process in (psutil.Process(), *psutil.Process().children(recursive=True)):
-        with contextlib.suppress(psutil.NoSuchProcess):
-            total += sum(process.cpu_times()[:4])  # with the children that it has waited for
-    return total
+    return cpu_s() - started
 
 
 @functools.cache

@@ -19,8 +19,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-import psutil
-from machine import measured_on
+from machine import cpu_s, measured_on
 
 import halo_forge as hf
 
@@ -31,12 +30,6 @@ COMMANDS = {  # command -> how often it runs
     "/usr/bin/python3 -S -c pass": 60,
     "grep -r no-such-word . | wc -l": 2,
 }
-
-
-def cpu_s() -> float:
-    """The CPU time of this process and all its descendants, including the sandbox's processes that stand by."""
-    own = psutil.Process()
-    return sum(sum(process.cpu_times()[:4]) for process in (own, *own.children(recursive=True)))
 
 
 def cost_ms(work: Callable[[], object], times: int) -> tuple[float, float]:

@@ -249,11 +249,14 @@ class Session:
         run: like `Sandbox.run`, with the gauge that measures the command. It never repeats a command, because the first
             run may have changed files. `Command.files` and `Command.zygote` must not be set.
         close: releases the user id, and ends the processes that were kept for later commands.
+        unpack: like `Command.archive`, for the name of a file in the volume's /tmp, before the first command. If the
+            tree is empty, it gets the content of the archive's top directory. Raises OSError.
     """
 
     uid: int | None
     run: Callable[[Command, Gauge], Execution]
     close: Callable[[], None]
+    unpack: Callable[[str], None] = lambda name: None
 
 
 class Sandbox(Protocol):

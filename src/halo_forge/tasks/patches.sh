@@ -6,6 +6,10 @@
 # In $TMPDIR, start.tar has the tree before the changes: a git directory whose HEAD it is, or plain files. changes.tar
 # has the new files. The lists `deleted` and `written` have one path after the other, each ended by NUL.
 result=$1
+
+# Loading a locale is most of the file system calls of a short git command, and those are slow in the confined sandbox.
+git() { LC_ALL=C command git "$@"; }
+
 mkdir "$TMPDIR/start" "$TMPDIR/work" && cd "$TMPDIR/start" && tar -xof ../start.tar || exit
 
 # No attribute may run a filter or refuse a file. Plain files also keep their line ends, as when they are judged.

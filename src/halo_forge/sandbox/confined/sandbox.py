@@ -16,7 +16,7 @@ from halo_forge.sandbox.base import WORKDIR, Command, Session, Tier, Volume, Zyg
 from halo_forge.sandbox.confined import calls
 from halo_forge.sandbox.confined.directory import remove_abandoned, temporary_directory
 from halo_forge.sandbox.confined.usage import ConfinedGauge
-from halo_forge.sandbox.confined.zygotes import ConfinedProcess, ConfinedZygote, executor, start_zygote
+from halo_forge.sandbox.confined.zygotes import ConfinedProcess, ConfinedZygote, executor, start_zygote, unpack
 from halo_forge.sandbox.environment import (
     FIRST_UID,
     MAX_UIDS,
@@ -110,7 +110,7 @@ class ConfinedSandbox:
                 fds = Descriptors(command, stack)
                 if command.archive is not None and speedups_enabled():
                     files = dict(command.files)
-                    zygote.unpack(files.pop(command.archive))
+                    unpack(files.pop(command.archive), zygote.workdir, zygote.uid)
                     command = replace(command, files=files)
             except OSError as error:
                 raise JudgeError(f"the sandbox failed: {error.strerror}") from error
@@ -132,7 +132,8 @@ class ConfinedSandbox:
         uid = held.enter_context(self._reserved_uid())
         zygotes = ZygotePool(lambda kind: self._start_as(contextlib.nullcontext(uid), kind, volume))
         held.callback(zygotes.close)
-        return Session(uid, functools.partial(self._run_once, zygotes), held.close)
+        run = functools.partial(self._run_once, zygotes)
+        return Session(uid, run, held.close, functools.partial(_unpack_tree, volume, uid))
 
     def _run_once(self, zygotes: ZygotePool, command: Command, gauge: Gauge) -> Execution:
         kind = executor(command.read_only, command.hidden)
@@ -176,6 +177,14 @@ class ConfinedSandbox:
         self._zygotes.close()
         if self._slots:
             self._slots.close()
+
+
+def _unpack_tree(volume: Volume, uid: int | None, name: str) -> None:
+    """See `Session.unpack`."""
+    if speedups_enabled() and not any(volume.tree.iterdir()):
+        archive = volume.tmp / name
+        unpack(archive.read_bytes(), volume.tree, uid, "--strip-components=1")
+        archive.unlink()
 
 
 def _landlock_abi() -> int:

@@ -49,6 +49,8 @@ class ConfinedGauge(Gauge):
             return super().memory_mb(pids)
 
     def kernel_mb(self, root: int, pids: Collection[int]) -> float:
+        if not pids:  # the job has ended, and its files are being removed
+            return 0.0
         opened = open_files(pids, self._uid)
         sockets = sum(stat.S_ISSOCK(found.st_mode) for found in opened)
         try:

@@ -54,28 +54,30 @@ class ConfinedZygote(RunningZygote):
     writable: Sequence[Path] = ()
     answer_timeout_s: float = _CLEAN_UP_TIMEOUT_S
 
-    def unpack(self, archive: bytes) -> None:
-        """Unpack `Command.archive` for the next job. Under the monitor, that would take ten times as long.
-
-        GNU tar writes nothing outside its directory, and makes links that could lead out of it last.
-
-        Raises:
-            OSError: it failed.
-        """
-        argv = [find_tool("tar"), "--extract", "--gzip", "--ignore-zeros", "--no-same-owner", "--file=-"]
-        user = {} if self.uid is None else {"user": self.uid, "group": self.uid, "extra_groups": []}
-        options: dict[str, Any] = {"cwd": self.workdir, "env": {"PATH": PATH}, "umask": 0o022, **user}
-        with contextlib.ExitStack() as stack:
-            done = subprocess.run(argv, stdin=input_file(archive, stack), capture_output=True, check=False, **options)
-        if done.returncode != 0:
-            raise OSError(errno.EIO, done.stderr.decode(errors="replace").partition("\n")[0])
-
     def close(self) -> None:
         """End the zygote. Its keeper process first gets time to end the job's processes."""
         self.kill()
         with contextlib.suppress(subprocess.TimeoutExpired):
             self.process.wait(_CLEAN_UP_TIMEOUT_S)
         RunningZygote.close(self)
+
+
+def unpack(archive: bytes, directory: str | Path, uid: int | None, *options: str) -> None:
+    """Unpack gzipped tar archives as `uid`, with these further options of tar. Under the monitor, that is much slower.
+
+    GNU tar writes nothing outside its directory, and makes links that could lead out of it last. But it follows links
+    that were there before, so `directory` has to be empty.
+
+    Raises:
+        OSError: it failed.
+    """
+    argv = [find_tool("tar"), "--extract", "--gzip", "--ignore-zeros", "--no-same-owner", "--file=-", *options]
+    user = {} if uid is None else {"user": uid, "group": uid, "extra_groups": []}
+    settings: dict[str, Any] = {"cwd": directory, "env": {"PATH": PATH}, "umask": 0o022, **user}
+    with contextlib.ExitStack() as stack:
+        done = subprocess.run(argv, stdin=input_file(archive, stack), capture_output=True, check=False, **settings)
+    if done.returncode != 0:
+        raise OSError(errno.EIO, done.stderr.decode(errors="replace").partition("\n")[0])
 
 
 def start_zygote(

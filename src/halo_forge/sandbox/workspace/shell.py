@@ -49,6 +49,7 @@ class Workspace:
 
     Args:
         files: the initial files by relative path, or a host directory, which is copied.
+        archive: for halo-forge's own tasks, the name of a file of `files` in /tmp; see `Session.unpack`.
         path: where commands see the tree, and start.
         env: variables for every command. Nothing is inherited from halo-forge.
         read_only, hidden: see `Command`.
@@ -73,6 +74,7 @@ class Workspace:
         self,
         files: Mapping[str, str | bytes | File] | str | os.PathLike[str] | None = None,
         *,
+        archive: str | None = None,
         path: str = "/workspace",
         env: Mapping[str, str] | None = None,
         read_only: Paths = (),
@@ -114,6 +116,8 @@ class Workspace:
                 self._open(_opened(sandbox, held), held)
                 self._fill(files, programs)
                 self._measure(disk_mb)
+                if archive is not None:  # last, so that its files count as if a command had unpacked them
+                    self._session.unpack(archive)
             except OSError as error:
                 reason = f"{error.strerror}: {quote_path(str(error.filename))}" if error.filename else error.strerror
                 raise SandboxError(f"the workspace can't be set up: {reason}") from error

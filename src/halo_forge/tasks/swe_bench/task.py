@@ -41,6 +41,7 @@ class InstanceTask:
         with sandbox_failures():
             workspace = Workspace(
                 {f"{WORKDIR}/{name}": content for name, content in archives.items()},
+                archive=checkout.FILES,
                 path=TREE,
                 env=env,
                 read_only=existing(tools.read_only),
