@@ -172,6 +172,23 @@ def test_a_link_in_place_of_a_directory_of_the_last_run_does_not_lead_out(box: B
     assert box.sh(f"ln -s {open_directory} a; test -e a/file || echo hidden").stdout == b"hidden\n"
 
 
+def test_what_the_monitor_remembers_is_never_out_of_date(box: Box) -> None:
+    script = """set -e
+    mkdir a b; echo 1 >a/f; echo 2 >b/f
+    ln -s a link; cat link/f; rm link; ln -s b link; cat link/f
+    cat ./a/../a/f; mv a c; mv b a; cat ./a/../a/f
+    stat -c %a a; chmod 700 a; stat -c %a a
+    cat /proc/self/comm; head /proc/self/comm
+    cd a; cat /proc/self/cwd/f; cd ../c; cat /proc/self/cwd/f
+    """
+    assert box.sh(script).stdout.split() == b"1 2 1 2 755 700 cat head 2 1".split()
+
+
+def test_a_descriptor_does_not_open_the_way_to_the_status_of_other_files(box: Box, open_directory: Path) -> None:
+    stat = "call(libc.fstatat({}, b'{}', ctypes.create_string_buffer(256), 0x1000))".format  # AT_EMPTY_PATH
+    assert succeeding(box, stat(0, ""), stat(99, ""), stat(0, open_directory / "file")) == [stat(0, "")]
+
+
 def test_every_run_is_fresh_whatever_the_last_one_left(box: Box) -> None:
     box.sh(
         "touch /dev/shm/left; n=$(printf %0200d 0); mkdir $n; for i in $(seq 24); do mkdir a; mv $n a; mv a $n; done"

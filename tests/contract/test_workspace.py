@@ -23,6 +23,7 @@ import pytest
 import halo_forge as hf
 from halo_forge.errors import Cancelled, JudgeError, SandboxError, UserError
 from halo_forge.sandbox.base import Sandbox, Tier
+from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.sandbox.workspace import File
 from halo_forge.types import KilledBy
@@ -153,6 +154,16 @@ def test_an_archive_can_be_unpacked_over_the_top_directories(workspace: Open) ->
     ws = workspace({"a": "1", "link": File(link="a")})
     archive = ws.run("tar c .").stdout
     assert output(ws, "tar xp -C /tmp && rm a && cp -a /tmp/. . && chmod -R u+w . && cat a", stdin=archive) == "1"
+
+
+def test_the_confined_sandbox_unpacks_an_archive_but_only_into_an_empty_tree(workspace: Open) -> None:
+    archive = workspace({"top/a": "1"}).run("tar cz top").stdout
+    ws = workspace({"/tmp/tree.tgz": archive}, archive="tree.tgz")
+    is_left = ws.run("test -f /tmp/tree.tgz").exit_code == 0
+    assert is_left == (ws.tier is not Tier.CONFINED or not speedups_enabled())
+    output(ws, "[ ! -f /tmp/tree.tgz ] || tar xzf /tmp/tree.tgz --strip-components=1; echo 2 >>a")
+    assert ws.changes() == {"a": File(b"12\n")}
+    assert output(workspace({"/tmp/tree.tgz": archive, "b": ""}, archive="tree.tgz"), "ls") == "b\n"
 
 
 @isolated
