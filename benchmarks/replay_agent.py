@@ -85,6 +85,31 @@ def through_program(program: str, recorded: dict[str, dict[str, Any]]) -> Callab
     return act
 
 
+def replay(results: Path, ids: list[str], sandbox: str, output: str | Path, program: str | None = None) -> list[str]:
+    """Replay these trajectories. Returns a line for each kind of thing that was compared."""
+    recorded = {name: json.loads((results / f"trajs/{name}/{name}.traj.json").read_text()) for name in ids}
+    scripts = {}
+    for one in recorded.values():
+        task = one["messages"][1]["content"].partition("</pr_description>")[0]
+        scripts[task] = [said(message["content"]) for message in one["messages"][2::2]]
+    rule = scripted(scripts) if program is None else through_program(program, recorded)
+    with tempfile.TemporaryDirectory() as directory, serving(rule, context=1_000_000) as server:
+        config, only = Path(directory, "config.yaml"), Path(directory, "ids.txt")
+        config.write_text(json.dumps(recorded[ids[0]]["info"]["config"]))  # JSON is YAML
+        only.write_text("\n".join(ids))
+        settings = {"only": only, "sandbox": sandbox, "output": output}
+        settings |= {"agent_config": config} if program is None else {"agent_program": program}
+        result = hf.run(server.url, "swe-bench-verified", concurrency=1, workers=1, **settings)
+    rows = []
+    for record in result.records():
+        name = record["problem_id"]
+        resolved = json.loads((results / f"logs/{name}/report.json").read_text())["resolved"]
+        rows.append(compared(record, recorded[name], resolved, is_own_loop=program is None))
+    return [
+        f"{kind}: {sum(row[kind][0] for row in rows)} of {sum(row[kind][1] for row in rows)} equal" for kind in rows[0]
+    ]
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("results", type=Path)
@@ -93,26 +118,7 @@ def main() -> None:
     parser.add_argument("--agent-program")
     parser.add_argument("--output", default="replay.json")
     given = parser.parse_args()
-    recorded = {name: json.loads((given.results / f"trajs/{name}/{name}.traj.json").read_text()) for name in given.ids}
-    scripts = {}
-    for one in recorded.values():
-        task = one["messages"][1]["content"].partition("</pr_description>")[0]
-        scripts[task] = [said(message["content"]) for message in one["messages"][2::2]]
-    rule = scripted(scripts) if given.agent_program is None else through_program(given.agent_program, recorded)
-    with tempfile.TemporaryDirectory() as directory, serving(rule, context=1_000_000) as server:
-        config, only = Path(directory, "config.yaml"), Path(directory, "ids.txt")
-        config.write_text(json.dumps(recorded[given.ids[0]]["info"]["config"]))  # JSON is YAML
-        only.write_text("\n".join(given.ids))
-        settings = {"only": only, "sandbox": given.sandbox, "output": given.output}
-        settings |= {"agent_config": config} if given.agent_program is None else {"agent_program": given.agent_program}
-        result = hf.run(server.url, "swe-bench-verified", concurrency=1, workers=1, **settings)
-    rows = []
-    for record in result.records():
-        name = record["problem_id"]
-        resolved = json.loads((given.results / f"logs/{name}/report.json").read_text())["resolved"]
-        rows.append(compared(record, recorded[name], resolved, is_own_loop=given.agent_program is None))
-    for kind in rows[0]:
-        print(f"{kind}: {sum(row[kind][0] for row in rows)} of {sum(row[kind][1] for row in rows)} equal")
+    print(*replay(given.results, given.ids, given.sandbox, given.output, given.agent_program), sep="\n")
 
 
 if __name__ == "__main__":
