@@ -152,7 +152,8 @@ def test_the_bridge_makes_the_same_prompt_of_a_request_as_llama_server(llama_ser
 
     body = json.dumps(REQUESTS[api]).replace("One.", f"Sent to {api}.")
     post(f"v1/{api}", json.loads(body))
-    theirs = llama_server.prompt_with(f"Sent to {api}.")
+    as_chat = json.loads(body) if api == "chat/completions" else llama_server.converted_request(f"Sent to {api}")
+    theirs = post("apply-template", as_chat)["prompt"]
     incoming = served.APIS[f"/{api}"]().read(body.encode())
     ours = post("apply-template", chat.request_fields(Prompt("", incoming.messages, tools=incoming.tools)))["prompt"]
     assert ours == theirs

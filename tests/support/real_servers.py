@@ -17,6 +17,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
+from typing import Any
 
 import httpx
 import pytest
@@ -81,13 +82,11 @@ class RealServer:
                 return found[0].replace("\\n", "\n")
             time.sleep(0.05)
 
-    def prompt_with(self, words: str) -> str:
-        """The first prompt with these words that llama-server has logged. The log may lag behind."""
-        while True:
-            texts = re.findall(rb'"prompt": ?("(?:[^"\\]|\\.)*")', self.log.read_bytes())
-            if found := [text for text in texts if words.encode() in text]:
-                return str(json.loads(found[0]))
+    def converted_request(self, words: str) -> dict[str, Any]:
+        """The chat completion that llama-server has made of a request with these words. The log may lag behind."""
+        while not (found := re.search(rf"converted request: (.*{words}.*)\n", self.log.read_text(errors="replace"))):
             time.sleep(0.05)
+        return dict(json.loads(found[1]))
 
 
 def write_models(source: Path, folder: Path) -> None:
