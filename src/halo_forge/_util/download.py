@@ -19,14 +19,23 @@ class DownloadError(UserError):
     """A server can't be reached, or does not have the file."""
 
 
-def download(url: str) -> bytes:
-    """Download a URL and return its content. Redirects are followed, and variables such as ``HTTPS_PROXY`` apply."""
+def download(url: str, *, only_https: bool = False) -> bytes:
+    """Download a URL and return its content. Redirects are followed, and variables such as ``HTTPS_PROXY`` apply.
+
+    Args:
+        only_https: whether to refuse plain HTTP, also as the target of a redirect.
+    """
     import httpx  # slow to import, and most runs download nothing
+
+    def check(request: httpx.Request) -> None:
+        if only_https and request.url.scheme != "https":
+            raise DownloadError(f"{request.url.host} would be reached without HTTPS")
 
     host = urlsplit(url).netloc.rpartition("@")[2]  # without a password
     content = bytearray()
     try:
-        with httpx.stream("GET", url, follow_redirects=True, timeout=_TIMEOUT_S) as response:
+        client = httpx.Client(follow_redirects=True, timeout=_TIMEOUT_S, event_hooks={"request": [check]})
+        with client, client.stream("GET", url) as response:
             if not response.is_success:
                 raise DownloadError(f"{host} answers with HTTP {response.status_code}")
             for chunk in response.iter_bytes():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 from contextlib import closing
+from dataclasses import replace
 from ipaddress import ip_address
 
 from halo_forge.cli import STOPPED
@@ -13,9 +14,18 @@ from halo_forge.cli.verbs.serve import ServeOptions
 from halo_forge.errors import UserError, pip_install, quote
 from halo_forge.judge import Judge
 from halo_forge.runs.spec import JudgingSettings
+from halo_forge.verifiers.config import JudgeConfig
 
 _BACKLOG = 2048
 _END_TIMEOUT_S = 1  # for open requests, once the server is told to stop
+
+
+class _ServerJudge(Judge):
+    """A judge that knows that its problems come from clients."""
+
+    def __init__(self, workers: int, config: JudgeConfig) -> None:
+        super().__init__(workers, config.limits, config.python, config.compile_flags, config.sandbox)
+        self._config = replace(self._config, serves_clients=True)
 
 
 def run_server(options: ServeOptions) -> int:
@@ -36,7 +46,7 @@ def run_server(options: ServeOptions) -> int:
         stoppable(),
         closing(listen(options.host, options.port)) as listener,
         closing(Programs(config, workers)) as programs,
-        closing(Judge(workers, config.limits, config.python, config.compile_flags, config.sandbox)) as judge,
+        closing(_ServerJudge(workers, config)) as judge,
     ):
         app = JudgeServer(judge, programs, workers=workers, queue=options.queue, token=options.token).app()
         host, port = listener.getsockname()[:2]

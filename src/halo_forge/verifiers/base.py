@@ -93,6 +93,7 @@ class JudgeContext:
     compile_flags: tuple[str, ...] | None = None  # None: the language's own default
     python: Interpreter | None = None  # None: the one that runs halo-forge, with only the standard library
     cancel: threading.Event | None = None  # the sandbox's, for work outside it
+    serves_clients: bool = False  # see `JudgeConfig`
 
     @property
     def interpreter(self) -> Interpreter:

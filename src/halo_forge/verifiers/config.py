@@ -18,6 +18,7 @@ class JudgeConfig:
         python: the path of the virtual environment in which Python runs.
         sandbox: ``strict``, ``confined``, or ``auto`` for the first of them that works.
         unsafe: whether programs run without any sandbox.
+        serves_clients: whether the problems come from a server's clients, who must not choose what is downloaded.
     """
 
     verifier: str = "auto"
@@ -26,3 +27,4 @@ class JudgeConfig:
     python: str | None = None
     sandbox: str = "auto"
     unsafe: bool = False
+    serves_clients: bool = False

@@ -1,7 +1,8 @@
 """The child process that builds one environment: Python and conda's packages from conda-forge, the others with pip.
 
-Its argument is the directory, and standard input has the `Pins` as JSON. It needs neither conda nor root, and runs no
-link script of a conda package. If it fails, the last line of its standard error says why.
+Its argument is the directory. Standard input has JSON: the `Pins`, or a list with the names of system packages. It
+needs neither conda nor root, and runs no link script of a conda package. If it fails, the last line of its standard
+error says why.
 """
 
 from __future__ import annotations
@@ -13,18 +14,21 @@ import re
 import shutil
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Coroutine, Mapping, Sequence
 from datetime import datetime
 from pathlib import Path
+from typing import Any, TypeVar
 
 import rattler
 from rattler.exceptions import SolverError
 
 from halo_forge._util.cache import lock_directory
 from halo_forge.errors import last_line
-from halo_forge.tasks.swe_bench import cache
+from halo_forge.tasks.swe_bench import cache, system_packages
 from halo_forge.tasks.swe_bench.environments import LAYER_VARIABLE, LEFT_OUT_FILE, Environment
 from halo_forge.tasks.swe_bench.recipes import Pin, Pins, package_name
+
+_T = TypeVar("_T")
 
 _PASSING_FAULT = re.compile(rb"Retrying \(|ConnectionError|ReadTimeout|HTTP error 5|Could not fetch URL|No space left")
 # Tools such as tox start this Python without the instance's virtual environment, and so without its package.
@@ -36,10 +40,14 @@ _LAYER_HOOK = (
 class _Solver:
     """Finds conda-forge's packages for as many pins as possible."""
 
-    def __init__(self, packages: Path, cut_off: datetime | None) -> None:
+    def __init__(self, cut_off: datetime | None) -> None:
+        self._packages = cache.root() / "conda-packages"
+        self._packages.mkdir(exist_ok=True)
+        os.utime(self._packages)
+        lock_directory(self._packages)  # until this process ends
         self.specs: list[str] = []
         self.records: list[rattler.RepoDataRecord] = []
-        self._gateway = rattler.Gateway(cache_dir=packages / "index")
+        self._gateway = rattler.Gateway(cache_dir=self._packages / "index")
         self._cut_off = cut_off
 
     async def add(self, *specs: str) -> bool:
@@ -65,14 +73,15 @@ class _Solver:
         half = len(pins) // 2
         return list(pins) if half == 0 else [*await self.add_pins(pins[:half]), *await self.add_pins(pins[half:])]
 
+    async def install(self, directory: Path) -> None:
+        """Install the packages that were found."""
+        await rattler.install(self.records, directory, cache_dir=self._packages / "files", show_progress=False)
+
 
 async def _install_from_conda(environment: Environment, directory: Path) -> list[Pin]:
     """Install Python and what conda-forge has. Returns the Python packages that it lacks."""
-    pins, packages = environment.pins, cache.root() / "conda-packages"
-    packages.mkdir(exist_ok=True)
-    os.utime(packages)
-    lock_directory(packages)  # until this process ends
-    solver = _Solver(packages, environment.cut_off)
+    pins = environment.pins
+    solver = _Solver(environment.cut_off)
     for version in (pins.python, environment.minor_version):
         if await solver.add(f"python {version}.*", "pip"):
             break
@@ -80,8 +89,29 @@ async def _install_from_conda(environment: Environment, directory: Path) -> list
         sys.exit(f"conda-forge has no Python {environment.minor_version} for this machine")
     lacking = await solver.add_pins(pins.conda)
     await solver.add_pins(pins.libraries)
-    await rattler.install(solver.records, directory, cache_dir=packages / "files", show_progress=False)
+    await solver.install(directory)
     return lacking
+
+
+async def _install_system_packages(names: Sequence[str], directory: Path) -> list[str]:
+    """Install what conda-forge has of Ubuntu's packages. Returns those that it lacks."""
+    solver = _Solver(system_packages.CUT_OFF)
+    lacking = []
+    for name in names:
+        for candidate in system_packages.conda_names(name):
+            if await solver.add(candidate):
+                break
+        else:
+            lacking.append(name)
+    await solver.install(directory)
+    return lacking
+
+
+def _with_conda(work: Coroutine[None, None, _T]) -> _T:
+    try:
+        return asyncio.run(work)
+    except Exception as error:  # rattler's exceptions have no common base
+        sys.exit(f"conda-forge: {' '.join(str(error).split())}")
 
 
 def _install_with_pip(environment: Environment, pins: Sequence[Pin]) -> list[str]:
@@ -111,25 +141,32 @@ def _install_with_pip(environment: Environment, pins: Sequence[Pin]) -> list[str
     return [*_install_with_pip(environment, pins[:half]), *_install_with_pip(environment, pins[half:])]
 
 
-def main() -> None:
-    """Build the environment."""
-    os.umask(0o022)  # programs may run as a different user
-    directory, given = Path(sys.argv[1]), json.load(sys.stdin)
+def _build_environment(given: Mapping[str, Any], directory: Path) -> list[str]:
+    """Build the environment for the pins `given`. Returns the packages that were left out."""
     listed = {key: tuple(map(tuple, value)) for key, value in given.items() if isinstance(value, list)}
-    environment = Environment(Pins(**given | listed))
-    try:
-        lacking = asyncio.run(_install_from_conda(environment, directory))
-    except Exception as error:  # rattler's exceptions have no common base
-        sys.exit(f"conda-forge: {' '.join(str(error).split())}")
+    environment = Environment(Pins(**{**given, **listed}))
+    lacking = _with_conda(_install_from_conda(environment, directory))
     by_name = {package_name(name): (name, version) for name, version in (*lacking, *environment.pins.pip)}
     left_out = _install_with_pip(environment, list(by_name.values()))
-    (directory / LEFT_OUT_FILE).write_text(json.dumps(left_out))
     hook = _LAYER_HOOK.format(variable=LAYER_VARIABLE, minor=environment.minor_version)
     (environment.site_packages / "halo-forge-layer.pth").write_text(hook)
-    shutil.rmtree(directory / "conda-meta")  # nothing reads it, and it has megabytes
     environment.wheels.mkdir()
+    return left_out
+
+
+def main() -> None:
+    """Build the environment, or install the system packages."""
+    os.umask(0o022)  # programs may run as a different user
+    directory, given = Path(sys.argv[1]), json.load(sys.stdin)
+    if isinstance(given, list):
+        left_out = _with_conda(_install_system_packages(given, directory))
+    else:
+        left_out = _build_environment(given, directory)
+    (directory / LEFT_OUT_FILE).write_text(json.dumps(left_out))
+    shutil.rmtree(directory / "conda-meta", ignore_errors=True)  # nothing reads it, and it has megabytes
     directory.chmod(0o755)
 
 
 if __name__ == "__main__":
     main()
+    os._exit(0)  # rattler's threads can crash Python while it shuts down

@@ -7,6 +7,7 @@ Four archives are stored: the git directory with that one commit, the files of t
 from __future__ import annotations
 
 import io
+import json
 import re
 import tarfile
 from collections.abc import Mapping, Set
@@ -25,6 +26,8 @@ from halo_forge.tasks.swe_bench import script
 from halo_forge.tasks.swe_bench.clones import Clone, Tick
 from halo_forge.tasks.swe_bench.environments import Environment
 from halo_forge.tasks.swe_bench.recipes import Recipe
+from halo_forge.tasks.swe_bench.sources import Sources
+from halo_forge.tasks.swe_bench.system_packages import SystemPackages
 from halo_forge.types import Execution
 from halo_forge.verifiers.base import JudgeContext, failure
 from halo_forge.verifiers.registry import all_tools
@@ -34,6 +37,7 @@ GIT = "git.tar"
 FILES = "files.tar.gz"
 LAYER = "layer.tar.gz"
 BYTECODE = "bytecode.tar.gz"
+_SUBMODULES = "submodules.json"  # their paths; only if the tree has any
 # Scripts that other scripts start with; see `shell_script`.
 ENTER = "enter.sh"
 UNPACK = "unpack.sh"
@@ -48,6 +52,7 @@ LIMITS = ResourceLimits(
     address_space=False,
 )
 _MAX_WHEELS = 40  # that one installation may ask for
+_QUICK_COMPILING = "-O0 -g0 -fno-lto"  # an instance's tests run a few times, so optimising costs more than it saves
 _LACKING = re.compile(r"No matching distribution found for ([A-Za-z0-9][^;\n@]*?)(?: \(from .*|;.*)?$", re.M)
 _CAUSE = re.compile(r"^ *(\w+Error\b.*|(?:ERROR|.*\berror): (?!subprocess-exited|metadata-generation|legacy-).*)", re.M)
 _ENV = {
@@ -68,6 +73,7 @@ class Tools:
 
     Attributes:
         environment: ``None`` if the Python is the user's.
+        system: ``None`` if the machine's own programs and libraries are the only ones.
     """
 
     context: JudgeContext
@@ -75,12 +81,19 @@ class Tools:
     env: Mapping[str, str]
     environment: Environment | None = None
     hidden: tuple[Path, ...] = ()
+    system: SystemPackages | None = None
 
     @classmethod
-    def built(cls, context: JudgeContext, environment: Environment) -> Tools:
+    def built(cls, context: JudgeContext, environment: Environment, system: SystemPackages | None) -> Tools:
         """The tools of an environment that halo-forge has built."""
         env = {"PATH": f"{environment.python.parent}:{PATH}", "PIP_FIND_LINKS": environment.wheels.as_uri()}
-        return cls(context, (environment.directory, environment.site_packages), _ENV | env, environment)
+        read_only = [environment.directory, environment.site_packages]
+        if system is not None:
+            read_only.append(system.directory)
+            env["PATH"] = f"{environment.python.parent}:{system.directory}/bin:{PATH}"
+            env["PKG_CONFIG_PATH"] = f"{system.directory}/lib/pkgconfig"
+            env["LDFLAGS"] = f"-Wl,-rpath,{system.directory}/lib"
+        return cls(context, tuple(read_only), _ENV | env, environment, system=system)
 
     @classmethod
     def given(cls, context: JudgeContext, clone: Clone, commit: str) -> Tools:
@@ -98,6 +111,10 @@ class Tools:
         read_only = tuple(dict.fromkeys([*mounts.read_only, *all_tools().directories]))
         env = {"PATH": f"{python.executable.parent}:{all_tools().path}", "IMPORT_FROM_TREE": "1"}
         return cls(context, read_only, _ENV | env, hidden=mounts.hidden)
+
+    def left_out(self) -> list[str]:
+        """The packages that could not be installed."""
+        return [name for part in (self.environment, self.system) if part is not None for name in part.left_out()]
 
     def run(
         self, shell: str, *arguments: str, files: Mapping[str, bytes], limits: ResourceLimits = LIMITS
@@ -137,8 +154,8 @@ class Wheels:
         return bool(lacking)
 
 
-def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: Path, tick: Tick) -> None:
-    """Install a commit, and store `GIT`, `FILES` and `LAYER` in `directory`.
+def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: Path, tick: Tick) -> float:
+    """Install a commit, and store `GIT`, `FILES` and `LAYER` in `directory`. Returns the CPU time of installing it.
 
     Raises:
         DependencyError: installing fails.
@@ -147,17 +164,35 @@ def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: 
     pack, environment = clone.pack(commit, directory), tools.environment
     pre_install = "\n".join(map(script.adapted_command, recipe.pre_install))
     arguments = [commit, clone.last_tag(commit) or "", pre_install, script.adapted_command(recipe.install or ":")]
-    arguments += [] if environment is None else [str(environment.python), environment.minor_version]
+    if environment is not None:
+        flags = _QUICK_COMPILING if speedups_enabled() else ""
+        arguments += [str(environment.python), environment.minor_version, flags]
+    is_public = environment is not None and environment.pins.is_trusted
+    sources = Sources(clone, commit, directory, may_download=not tools.context.serves_clients, is_public=is_public)
     wheels = Wheels(environment, clone.repository, tick)
     shell = shell_script(__package__, ENTER, "install.sh")
-    while (ended := failure(execution := tools.run(shell, *arguments, files=pack), LIMITS)) is not None:
+    while (ended := failure(execution := tools.run(shell, *arguments, files=pack | sources.files), LIMITS)) is not None:
         if execution.killed_by is not None:
             raise DependencyError(f"installing the commit {ended[1]}")
-        if not wheels.fetch_lacking(execution.stdout):
-            raise DependencyError(f"the commit can't be installed: {_cause(execution)}")
+        _fetch_lacking(execution, sources, wheels)
     stored = read_archive(execution.result)
     for name in (GIT, FILES, LAYER):
         (directory / name).write_bytes(stored[name][1])
+    if sources.submodules:
+        (directory / _SUBMODULES).write_text(json.dumps(sources.submodules))
+    return execution.cpu_s
+
+
+def _fetch_lacking(failed: Execution, sources: Sources, wheels: Wheels) -> None:
+    """Get what a failed installation has asked for. Raises `DependencyError` if another try would get no further."""
+    urls = failed.result.decode(errors="replace").split()
+    try:
+        if sources.add_lacking(urls) or wheels.fetch_lacking(failed.stdout):
+            return
+        cause = f"the commit can't be installed: {_cause(failed)}"
+    except DependencyError as error:
+        cause = str(error)
+    raise DependencyError("; ".join([*sources.failures, cause]))
 
 
 def _cause(execution: Execution) -> str:
@@ -173,6 +208,13 @@ def stored_archives(directory: Path, *, with_bytecode: bool) -> dict[str, bytes]
     if with_bytecode and speedups_enabled() and (directory / BYTECODE).exists():
         archives[FILES] += (directory / BYTECODE).read_bytes()
     return archives
+
+
+def stored_submodules(directory: Path) -> list[str]:
+    """The paths of the submodules that the stored tree has."""
+    file = directory / _SUBMODULES
+    paths: list[str] = json.loads(file.read_bytes()) if file.exists() else []
+    return paths
 
 
 def store_bytecode(archive: bytes, changed: Set[str], directory: Path) -> None:

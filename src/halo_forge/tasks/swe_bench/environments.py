@@ -95,13 +95,13 @@ class Environment:
             DependencyError: its packages can't be had.
             UserError: the cache can't be written, or the extra ``swe-bench`` is not installed.
         """
-        cache.ensure(self.directory, lambda directory: self._fill(directory, tick), tick)
+        what = f"the environment ({self.version})"
+        cache.ensure(self.directory, lambda directory: build_in_child(directory, asdict(self.pins), what, tick), tick)
         cache.hold(self.directory)
 
     def left_out(self) -> list[str]:
         """The pinned Python packages that could not be installed."""
-        names: list[str] = json.loads((self.directory / LEFT_OUT_FILE).read_bytes())
-        return names
+        return read_left_out(self.directory)
 
     def fetch_wheels(self, requirement: str, repository: str, tick: Tick) -> None:
         """Download a package and what it needs into `wheels`, in the pinned versions if possible. No code of it runs.
@@ -130,13 +130,21 @@ class Environment:
                 wheel.chmod(0o644)
                 os.replace(wheel, self.wheels / wheel.name)  # so that no other process finds half of it
 
-    def _fill(self, directory: Path, tick: Tick) -> None:
-        require_rattler()
-        # A child, because a kill of halo-forge has to end pip too, and because rattler can't be interrupted.
-        command = python_module("halo_forge.tasks.swe_bench.build", str(directory))
-        done = run_child(command, tick, stdin=json.dumps(asdict(self.pins)).encode())
-        if done.returncode != 0:
-            raise DependencyError(f"the environment ({self.version}) can't be built: {last_line(done.stderr)[:300]}")
+
+def build_in_child(directory: Path, packages: object, what: str, tick: Tick) -> None:
+    """Let `halo_forge.tasks.swe_bench.build` install `packages`. Raises `DependencyError`, which names `what`."""
+    require_rattler()
+    # A child, because a kill of halo-forge has to end pip too, and because rattler can't be interrupted.
+    command = python_module("halo_forge.tasks.swe_bench.build", str(directory))
+    done = run_child(command, tick, stdin=json.dumps(packages).encode())
+    if done.returncode != 0:
+        raise DependencyError(f"{what} can't be built: {last_line(done.stderr)[:300]}")
+
+
+def read_left_out(directory: Path) -> list[str]:
+    """The packages that `build_in_child` could not install in this directory."""
+    names: list[str] = json.loads((directory / LEFT_OUT_FILE).read_bytes())
+    return names
 
 
 def require_rattler() -> None:

@@ -1,31 +1,52 @@
 # Installs a commit from the git pack in $TMPDIR, and returns the archives that unpack.sh reads. Runs after enter.sh.
 set -o pipefail
-result=$1       # the file for a tar archive of the three archives
+result=$1       # the file for a tar archive of the three archives, or for the URLs that a failed build asked for
 commit=$2
 tag=$3          # the last tag before the commit; may be empty
 pre_install=$4  # commands of the recipe
 install=$5
 python=$6       # the interpreter of a built environment; empty with --python
 minor=$7        # its version, such as 3.9
+flags=$8        # that override those of every call of a compiler; may be empty
 
-# Make a repository that has only this commit.
-GIT_DEFAULT_HASH=sha1 git init --quiet --template= && git symbolic-ref HEAD refs/heads/main && cp "$TMPDIR"/pack-* .git/objects/pack || exit
-echo "$commit" >.git/shallow && git -c core.logAllRefUpdates=false reset --quiet --hard "$commit" || exit
+# Makes the current directory a repository that has only the commit $1, whose pack is in the directory $2.
+check_out() {
+    GIT_DEFAULT_HASH=sha1 git init --quiet --template= && git symbolic-ref HEAD refs/heads/main &&
+        cp "$2"/pack-* .git/objects/pack && echo "$1" >.git/shallow &&
+        git -c core.logAllRefUpdates=false reset --quiet --hard "$1"
+}
+check_out "$commit" "$TMPDIR" || exit
 [ -z "$tag" ] || git tag "$tag"
+while read -r pinned path; do
+    (cd "./$path" && check_out "$pinned" "$TMPDIR/submodules/$pinned") || exit
+done <../submodules/list
 
 # Make the layer: a virtual environment on top of the built one, which is read-only.
-mkdir -p ../env/bin || exit
+site=../env/lib/python$minor/site-packages
+mkdir -p ../env/bin ../downloads || exit
 if [ -n "$python" ]; then
-    mkdir -p "../env/lib/python$minor/site-packages"
+    mkdir -p "$site"
     printf 'home = %s\ninclude-system-site-packages = true\n' "${python%/*}" >../env/pyvenv.cfg
     for name in python python3 "python$minor"; do ln -s "$python" "../env/bin/$name"; done
+    cp ../stored_downloads.py "$site" && echo 'import stored_downloads' >"$site/stored_downloads.pth" || exit
 fi
+
+# A build's own flags come after CFLAGS, so only a wrapper can override them.
+for name in ${flags:+cc c++ gcc g++}; do
+    compiler=$(command -v $name) || continue
+    printf '#!/bin/sh\nexec "%s" "$@" %s\n' "$compiler" "$flags" >../env/bin/$name && chmod +x ../env/bin/$name || exit
+done
 
 # Install. Changes to tracked files are committed, so that they are no part of an answer's patch.
 bash -c "$pre_install" </dev/null
 git commit --quiet --all --allow-empty --message SWE-bench || exit
-bash -c "$install" </dev/null 2>&1 || exit
-git diff --quiet || git commit --quiet --all --amend --no-edit || exit
+SWE_DOWNLOADS=$TMPDIR/downloads bash -c "$install" </dev/null 2>&1 || {
+    status=$?
+    cat ../downloads/.lacking >>"$result" 2>/dev/null
+    exit $status
+}
+rm -f "$site"/{,__pycache__/}stored_downloads.*
+git diff --quiet --ignore-submodules || git commit --quiet --all --amend --no-edit || exit
 
 # The files keep their dates in the archive. So stored bytecode fits them, and a build sees only an answer's as new.
 rm -f .git/index && tar -cf ../git.tar .git && cd .. || exit

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
@@ -27,6 +27,10 @@ from halo_forge.types import Sample, SampleForm
 
 _LIMITS = replace(LIMITS, cpu_s=120, file_mb=256, output_bytes=4 * 1024**2)
 _NOT_APPLIED = 65  # an exit status of predictions.sh
+# An editable installation sees changes to these files by itself.
+_NOT_BUILT = (".py", ".pyi", ".txt", ".rst", ".md", ".html", ".png", ".svg", ".pdf")
+_COMPILED = re.compile(r"\.(?:[ch](?:pp|xx)?|cc|hh|pyx|px[di]|f\d*|rs|[ly]|in|tp|templ|src)$", re.IGNORECASE)
+_CONFIGURES_BUILD = re.compile(r"setup|pyproject\.|meson|CMakeLists\.|Makefile|Cargo\.|.*\.cfg$")
 _DIFF_START = re.compile(r"^(?:diff --git |--- \S.*\n\+\+\+ )", re.M)
 
 
@@ -40,6 +44,23 @@ class Applied:
 
     changes: Changes
     before: Mapping[str, bytes]
+
+    @property
+    def affects_build(self) -> bool:
+        """Whether an editable installation has to be repeated after these changes."""
+        return any(_is_input_of_build(path, is_new=path not in self.before) for path in self.changes)
+
+    def without(self, paths: Collection[str]) -> Applied:
+        """The same, with these paths unchanged."""
+        return replace(self, changes={path: file for path, file in self.changes.items() if path not in paths})
+
+
+def _is_input_of_build(path: str, *, is_new: bool) -> bool:
+    name = PurePosixPath(path).name
+    if _CONFIGURES_BUILD.match(name):
+        return True
+    # A build may read any file of the commit. Most new files are what an agent's experiments have left.
+    return _COMPILED.search(name) is not None if is_new else not name.endswith(_NOT_BUILT)
 
 
 def patch_in(sample: Sample) -> str:

@@ -138,8 +138,8 @@ def _parsed(pattern: re.Pattern[str], entry: object) -> re.Match[str]:
 def _official_pins(instance: Instance, spec: Mapping[str, Any]) -> Pins:
     """The pins of the instance's official image.
 
-    Only Verified has them. Any other instance takes those of the nearest one with the same Python, of the same version
-    of the project if there is one. From its own recipe it takes the packages that are pinned there.
+    Only Verified has them. Any other instance takes those of the nearest one. The same Python counts most, and then
+    the same version of the project. From its own recipe it takes the packages that are pinned there.
     """
     folder, numbers = instance.repository.replace("/", "__"), _locked_instances(instance.repository)
     name, _, digits = instance.name.rpartition("-")
@@ -150,13 +150,16 @@ def _official_pins(instance: Instance, spec: Mapping[str, Any]) -> Pins:
     def distance(other: int) -> tuple[bool, int]:
         return _verified_versions().get(f"{folder}-{other}") != instance.version, abs(other - number)
 
-    for nearest in sorted(numbers, key=distance):
-        pins = _lock(instance.repository, nearest)
-        if pins.python.startswith(f"{spec['python']}."):
-            stated = filter(None, map(_PIP_PIN.fullmatch, spec.get("pip_packages", ())))
-            pip = dict(pins.pip) | {package_name(pin["name"]): pin["version"] for pin in stated}
-            return replace(pins, pip=tuple(sorted(pip.items())))
-    raise DependencyError(f"SWE-bench's files have no pinned packages for {instance.name}; {_OWN_ENVIRONMENT}")
+    if not numbers:
+        raise DependencyError(f"SWE-bench's files have no pinned packages for {instance.name}; {_OWN_ENVIRONMENT}")
+    nearest = sorted(numbers, key=distance)
+    locks = (_lock(instance.repository, other) for other in nearest)
+    with_same_python = (pins for pins in locks if pins.python.startswith(f"{spec['python']}."))
+    # A lock is complete only for its own Python, so that is taken too.
+    pins = next(with_same_python, None) or _lock(instance.repository, nearest[0])
+    stated = filter(None, map(_PIP_PIN.fullmatch, spec.get("pip_packages", ())))
+    pip = dict(pins.pip) | {package_name(pin["name"]): pin["version"] for pin in stated}
+    return replace(pins, pip=tuple(sorted(pip.items())))
 
 
 @functools.cache

@@ -101,6 +101,9 @@ def missing_downloads(instances: Sequence[Instance], verifier: InstanceVerifier,
             yield Download(f"a clone of {repository}", None, where)
     if build := _planned_build(instances, verifier, workers):
         yield build
+    for system in dict.fromkeys(map(verifier.system_packages, instances)):
+        if system is not None and not system.is_built:
+            yield Download(f"system packages ({', '.join(system.names)})", None, where)
     if unchecked:
         minutes = _minutes(len(unchecked) * _INSTANCE_S, min(workers, len(unchecked)))
         what = f"{pluralise(len(unchecked), 'instance')} to install and check (about {minutes} min)"

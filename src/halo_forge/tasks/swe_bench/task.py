@@ -56,7 +56,10 @@ class InstanceTask:
 
     def answer(self, problem: Problem, workspace: Workspace) -> Answer:
         prepared, _ = self.verifier.checked(_instance(problem))
-        return collect_patch(self._context, workspace, PatchRules(lambda is_wanted: prepared.git()))
+        # A submodule is another repository, so a patch can't change its files.
+        submodules = tuple(f"{path}/" for path in checkout.stored_submodules(prepared.directory))
+        rules = PatchRules(lambda is_wanted: prepared.git(), is_editable=lambda path: not path.startswith(submodules))
+        return collect_patch(self._context, workspace, rules)
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         return self.verifier.verify(_instance(problem), sample)

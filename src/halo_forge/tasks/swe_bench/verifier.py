@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 
 from halo_forge import __version__
 from halo_forge._util.scripts import shell_script
@@ -24,14 +24,16 @@ from halo_forge.errors import Cancelled, JudgeError, UserError, closest, last_li
 from halo_forge.project import Instance
 from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.sandbox.environment import speedups_enabled
-from halo_forge.tasks.patches import Changes, change_files
+from halo_forge.tasks.patches import change_files
 from halo_forge.tasks.project import messages
 from halo_forge.tasks.project.reports import Status, TestResult
 from halo_forge.tasks.swe_bench import cache, checkout, logs, predictions, script
 from halo_forge.tasks.swe_bench.checkout import GIT, Tools
 from halo_forge.tasks.swe_bench.clones import Clone, needs_cloning, open_clone
 from halo_forge.tasks.swe_bench.environments import Environment
+from halo_forge.tasks.swe_bench.predictions import Applied
 from halo_forge.tasks.swe_bench.recipes import Recipe, recipe_of
+from halo_forge.tasks.swe_bench.system_packages import SystemPackages
 from halo_forge.types import Execution, JSONObject, Outcome, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 
@@ -40,9 +42,9 @@ _FORMAT = 2  # increase it when the stored archives or the check change
 _EMPTY = "the patch is empty"
 _CHECK = "check.json"
 _TIME_FACTOR, _SPARE_S = 10, 55.0  # an answer's CPU time: this multiple of gold's, plus these seconds and --time-limit
+_INSTALL_FACTOR = 3  # an answer that is installed again also gets this multiple of the first installation's CPU time
 _SIMILAR = 0.9  # of two names of tests, which mostly consist of the same path
 _SHOWN_OUTPUT = 1500  # characters from the end of the log
-_INERT = (".py", ".pyi", ".txt", ".rst", ".md", ".html")  # an editable installation sees changes to these by itself
 _SAYS_PASSED = re.compile(r"\b[1-9]\d* passed\b|^OK\b", re.M)  # in the last line of pytest or unittest
 
 
@@ -70,6 +72,10 @@ class Prepared:
     def archives(self, *, with_bytecode: bool = True) -> dict[str, bytes]:
         """The files that `checkout.UNPACK` needs."""
         return checkout.stored_archives(self.directory, with_bytecode=with_bytecode)
+
+    def reinstalls(self, applied: Applied) -> bool:
+        """Whether the script's install command runs for these changes."""
+        return " -e " not in (self.recipe.install or "") or applied.affects_build or not speedups_enabled()
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,8 +119,10 @@ class InstanceVerifier:
         try:
             applied = predictions.apply(patch, prepared.git(), prepared.tools)
             ignored = predictions.belonging_to_tests(instance, prepared.script, applied)
-            changes = {path: file for path, file in applied.changes.items() if path not in ignored}
-            run = _test(prepared, changes, checkout.with_cpu(cpu_s, usual.memory_mb))
+            applied = applied.without(ignored)
+            if prepared.reinstalls(applied):
+                cpu_s += round(_INSTALL_FACTOR * _read_check(prepared.directory).get("install_s", 0))
+            run = _test(prepared, applied, checkout.with_cpu(cpu_s, usual.memory_mb))
         except BadEdit as error:
             return builder.build(Outcome.BAD_EDIT, compiled=False, detail=str(error), errors=str(error))
         verdict = _verdict(instance, run, builder)
@@ -144,6 +152,10 @@ class InstanceVerifier:
         pins = self.recipe(instance).pins
         return None if pins is None else Environment(pins)
 
+    def system_packages(self, instance: Instance) -> SystemPackages | None:
+        """The system packages of an instance, installed or not; ``None`` if it has none. Raises like `recipe`."""
+        return SystemPackages.installed_by(self.recipe(instance).pre_install)
+
     def clone(self, instance: Instance) -> Clone:
         """The clone of an instance's repository, with its commit.
 
@@ -156,8 +168,8 @@ class InstanceVerifier:
         clone.require(instance.commit)
         return clone
 
-    def build(self, environment: Environment, instance: Instance) -> None:
-        """Build the environment that `instance` needs, unless it is built or has failed before."""
+    def build(self, environment: Environment | SystemPackages, instance: Instance) -> None:
+        """Build a part of the environment that `instance` needs, unless it is built or has failed before."""
         with self._once(environment), ExitStack() as building:
             if not environment.is_built:
                 building.enter_context(self._builds)
@@ -231,7 +243,9 @@ class InstanceVerifier:
             tools = self._given_tools(instance)
         else:
             self.build(environment, instance)
-            tools = Tools.built(self._context, environment)
+            if (system := self.system_packages(instance)) is not None:
+                self.build(system, instance)
+            tools = Tools.built(self._context, environment, system)
         return Prepared(instance, self.recipe(instance), tools, self._directory(instance))
 
     def _directory(self, instance: Instance) -> Path:
@@ -243,7 +257,8 @@ class InstanceVerifier:
             assert python is not None
             packages = (python.executable, python.version, python.packages)
         else:
-            packages = Environment(recipe.pins).left_out()
+            left_out, system = Environment(recipe.pins).left_out(), self.system_packages(instance)
+            packages = left_out if system is None else (left_out, system)
         content = (instance, instance.gold, instance.test_patch, instance.pass_to_pass, instance.script, recipe)
         machine = (__version__, _FORMAT, self._context.sandbox.tier, self._context.limits.memory_mb, packages)
         return cache.entry("instance", (content, machine))
@@ -260,16 +275,15 @@ class InstanceVerifier:
         instance = prepared.instance
         clone = self.clone(instance)
         with self._doing(f"installing {instance.name}"):
-            checkout.install(clone, instance.commit, prepared.recipe, prepared.tools, directory, self.tick)
+            install_s = checkout.install(clone, instance.commit, prepared.recipe, prepared.tools, directory, self.tick)
         with self._doing(f"checking {instance.name}"):
             fault, cpu_s = self._check(prepared)
         if fault is not None:
-            environment = prepared.tools.environment
-            if environment is not None and (left_out := environment.left_out()):
+            if left_out := prepared.tools.left_out():
                 fault += f"\nthese packages could not be installed: {', '.join(left_out)}"
             for archive in directory.glob("*.tar*"):
                 archive.unlink()
-        (directory / _CHECK).write_text(json.dumps({"fault": fault, "cpu_s": cpu_s}))
+        (directory / _CHECK).write_text(json.dumps({"fault": fault, "cpu_s": cpu_s, "install_s": install_s}))
 
     def _check(self, prepared: Prepared) -> tuple[str | None, float]:
         """Why an instance can't be trusted, if so, and the CPU time of its tests."""
@@ -278,18 +292,18 @@ class InstanceVerifier:
         gold_s = None
         if instance.gold.strip():
             try:
-                changes = predictions.apply(instance.gold, prepared.git(), prepared.tools).changes
-                gold, verdict = self._test_gold(prepared, changes, limits)
+                applied = predictions.apply(instance.gold, prepared.git(), prepared.tools)
+                gold, verdict = self._test_gold(prepared, applied, limits)
             except BadEdit as error:
                 return f"the gold patch fails here: {error}", 0.0
             if not verdict.passed:
                 return f"the gold patch fails here: {_why_gold_fails(prepared, gold, verdict)}\n{verdict.detail}", 0.0
             if gold.bytecode:
                 of_tests = script.patched_paths([instance.test_patch, prepared.script])
-                checkout.store_bytecode(gold.bytecode, {*changes, *of_tests}, prepared.directory)
+                checkout.store_bytecode(gold.bytecode, {*applied.changes, *of_tests}, prepared.directory)
             gold_s = _seconds(gold.execution)
             limits = replace(limits, cpu_s=min(limits.cpu_s, _TIME_FACTOR * gold_s + _SPARE_S))  # the bug may be a loop
-        empty = _test(prepared, {}, limits)
+        empty = _test(prepared, Applied({}, {}), limits)
         if _verdict(instance, empty, builder).passed:
             return "the empty patch passes here, so the tests do not show whether the issue is fixed", 0.0
         broken = [test for test in empty.failed if test.name not in instance.fail_to_pass]
@@ -300,11 +314,11 @@ class InstanceVerifier:
             return unknown, 0.0
         return None, _seconds(empty.execution) if gold_s is None else gold_s
 
-    def _test_gold(self, prepared: Prepared, changes: Changes, limits: ResourceLimits) -> tuple[_Run, Verdict]:
+    def _test_gold(self, prepared: Prepared, applied: Applied, limits: ResourceLimits) -> tuple[_Run, Verdict]:
         """Run the tests with the gold patch. If it adds a dependency, download that and run them again."""
         wheels = checkout.Wheels(prepared.tools.environment, prepared.instance.repository, self.tick)
         while True:
-            run = _test(prepared, changes, limits, keeps_bytecode=True)
+            run = _test(prepared, applied, limits, keeps_bytecode=True)
             verdict = _verdict(prepared.instance, run, VerdictBuilder(Sample("", 0, "")))
             if verdict.passed or not wheels.fetch_lacking(run.execution.stderr):
                 return run, verdict
@@ -332,11 +346,10 @@ def _unknown_test(instance: Instance, empty: _Run) -> str | None:
     return f"the record expects the test {missing!r}, which is never run; {advice}"
 
 
-def _test(prepared: Prepared, changes: Changes, limits: ResourceLimits, *, keeps_bytecode: bool = False) -> _Run:
-    install = prepared.recipe.install or ""
-    is_installed = " -e " in install and all(_is_inert(path) for path in changes) and speedups_enabled()
-    adapted = script.adapted(prepared.script, without=install if is_installed else None)
-    files = {**prepared.archives(), **change_files(changes), "eval.sh": adapted.encode(errors="replace")}
+def _test(prepared: Prepared, applied: Applied, limits: ResourceLimits, *, keeps_bytecode: bool = False) -> _Run:
+    skipped = None if prepared.reinstalls(applied) else prepared.recipe.install
+    adapted = script.adapted(prepared.script, without=skipped)
+    files = {**prepared.archives(), **change_files(applied.changes), "eval.sh": adapted.encode(errors="replace")}
     shell = shell_script(__package__, checkout.ENTER, checkout.UNPACK, "verifier.sh")
     execution = prepared.tools.run(shell, "1" * keeps_bytecode, files=files, limits=limits)
     stage, _, rest = execution.result.partition(b"\n")
@@ -358,12 +371,6 @@ def _test(prepared: Prepared, changes: Changes, limits: ResourceLimits, *, keeps
 def _seconds(execution: Execution) -> float:
     """The CPU time of a run, or more if its tests mostly wait: the limit on elapsed time follows from this too."""
     return max(execution.cpu_s, (execution.wall_s - execution.kept_waiting_s) / _TIME_FACTOR)
-
-
-def _is_inert(path: str) -> bool:
-    """Whether a change to this file needs no new installation."""
-    name = PurePosixPath(path).name
-    return name.endswith(_INERT) and not name.startswith("setup")
 
 
 def _verdict(instance: Instance, run: _Run, builder: VerdictBuilder) -> Verdict:

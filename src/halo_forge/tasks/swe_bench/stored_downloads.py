@@ -1,0 +1,27 @@
+"""Answers a build's requests to urllib from stored files, and lists the URLs for which there is none.
+
+halo-forge never imports this module. `install.sh` makes each Python process of an installation import it, in the
+sandbox, so it has to work with Python 3.5.
+"""
+
+import os
+import pathlib
+import urllib.request
+
+_DIRECTORY = pathlib.Path(os.environ.get("SWE_DOWNLOADS", ""))
+_open = urllib.request.OpenerDirector.open
+
+
+def _open_stored(self, fullurl, *arguments, **options):  # type: ignore[no-untyped-def]
+    url = getattr(fullurl, "full_url", fullurl)
+    if url.startswith(("http://", "https://")):
+        stored = _DIRECTORY / url.rpartition("/")[2]
+        if stored.is_file():
+            return _open(self, stored.as_uri())
+        with (_DIRECTORY / ".lacking").open("a") as lacking:
+            lacking.write(url + "\n")
+    return _open(self, fullurl, *arguments, **options)
+
+
+if "SWE_DOWNLOADS" in os.environ:
+    urllib.request.OpenerDirector.open = _open_stored  # type: ignore[method-assign]

@@ -1,0 +1,61 @@
+"""The programs and libraries that SWE-bench installs with apt-get, as conda-forge has them.
+
+They have a directory of their own, so they change no version in a Python environment, and environments share them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+
+from halo_forge.tasks.swe_bench import cache
+from halo_forge.tasks.swe_bench.clones import Tick
+from halo_forge.tasks.swe_bench.environments import build_in_child, read_left_out
+
+# The release of Ubuntu 22.04, which the official images have. Old projects don't compile with newer libraries.
+CUT_OFF = datetime(2022, 4, 21, tzinfo=UTC)
+_FORMAT = 1  # increase it when `build` makes something else of the same names
+_APT_INSTALL = re.compile(r"\bapt(?:-get)? (?:-\S+ )*install ([^&|;]+)")
+_HEADERS = re.compile(r"lib(.+?)[\d.-]*-dev")
+_NOT_NEEDED = frozenset({"locales"})  # every locale of a script is replaced with C.UTF-8
+
+
+@dataclass(frozen=True, slots=True)
+class SystemPackages:
+    """Some of Ubuntu's packages, whether they are installed or not."""
+
+    names: tuple[str, ...]
+
+    @classmethod
+    def installed_by(cls, commands: Iterable[str]) -> SystemPackages | None:
+        """The packages that these shell commands install; ``None`` if there are none."""
+        words = (word for command in commands for listed in _APT_INSTALL.findall(command) for word in listed.split())
+        names = {word for word in words if not word.startswith("-")} - _NOT_NEEDED
+        return cls(tuple(sorted(names))) if names else None
+
+    @property
+    def directory(self) -> Path:
+        return cache.entry("system", (_FORMAT, self.names))
+
+    @property
+    def is_built(self) -> bool:
+        return cache.is_complete(self.directory)
+
+    def build(self, tick: Tick) -> None:
+        """Install the packages unless that is done. Raises like `Environment.build`."""
+        what = f"the system packages ({', '.join(self.names)})"
+        cache.ensure(self.directory, lambda directory: build_in_child(directory, self.names, what, tick), tick)
+        cache.hold(self.directory)
+
+    def left_out(self) -> list[str]:
+        """The packages that conda-forge does not have."""
+        return read_left_out(self.directory)
+
+
+def conda_names(name: str) -> list[str]:
+    """The names that one of Ubuntu's packages may have on conda-forge, where a library includes its headers."""
+    found = _HEADERS.fullmatch(name)
+    return [name] if found is None else [f"lib{found[1]}", found[1]]
