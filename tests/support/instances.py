@@ -144,3 +144,12 @@ class Shapes:
 def prediction(patch: str | None, number: int = 1) -> dict[str, Any]:
     """A line of a predictions file."""
     return {"instance_id": f"acme__shapes-{number}", "model_name_or_path": "some/model", "model_patch": patch}
+
+
+def commit_submodule(directory: Path, path: str, url: str, commit: str) -> str:
+    """Add a submodule to a repository, without its files. Returns the new commit."""
+    (directory / path).mkdir(parents=True)
+    git(directory, "config", "--file=.gitmodules", f"submodule.{path}.path", path)
+    git(directory, "config", "--file=.gitmodules", f"submodule.{path}.url", url)
+    git(directory, "update-index", "--add", "--cacheinfo", f"160000,{commit},{path}")
+    return commit_files(directory, {})

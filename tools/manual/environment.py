@@ -27,6 +27,8 @@ SETTINGS = {
     "Central.",
     "HALO_FORGE_REPOS": "A directory of local clones, as `OWNER/NAME`, that "
     "[SWE-bench](swe-bench.md#downloads-and-the-cache) uses instead of GitHub.",
+    "HALO_FORGE_SOURCES": "A directory of the archives that [SWE-bench's builds](swe-bench.md#compiled-projects) "
+    "would otherwise download.",
     "HALO_FORGE_CONDA_CHANNEL": "The URL of a mirror of conda-forge, for SWE-bench's environments.",
     "HALO_FORGE_SWE_CACHE_GB": "The most gigabytes that SWE-bench's clones, environments and instances take in the "
     "cache; by default 30.",

@@ -54,3 +54,23 @@ def test_without_gold_a_file_whose_doctest_is_expected_stays_in_the_patch() -> N
 )
 def test_the_tests_their_runner_and_its_settings_are_left_out(path: str, command: str) -> None:
     assert is_left_out(path, command)
+
+
+@pytest.mark.parametrize(
+    ("path", "if_changed", "if_new"),
+    [
+        ("lib/axes.py", False, False),
+        ("images/plot.png", False, False),
+        ("tables/units.dat", True, False),
+        ("src/path.cpp", True, True),
+        ("tree/_tree.pxd", True, True),
+        ("tree/_loss.pyx.tp", True, True),
+        ("wcs/setup_package.py", True, True),
+        ("pyproject.toml", True, True),
+        ("CMakeLists.txt", True, True),
+    ],
+)
+def test_only_an_input_of_the_build_makes_it_run_again(path: str, if_changed: bool, if_new: bool) -> None:
+    assert Applied({path: File(b"")}, {path: b"x"}).affects_build is if_changed
+    assert Applied({path: None}, {path: b"x"}).affects_build is if_changed
+    assert Applied({path: File(b"")}, {}).affects_build is if_new

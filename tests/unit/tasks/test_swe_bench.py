@@ -18,6 +18,7 @@ from halo_forge.problems.samples import read_samples
 from halo_forge.project import Instance
 from halo_forge.results.swe_bench import has_official_image
 from halo_forge.tasks.swe_bench import cache, clones, recipes
+from halo_forge.tasks.swe_bench.system_packages import SystemPackages, conda_names
 from halo_forge.types import Language, Problem
 from support.instances import commit_files, prediction
 
@@ -32,13 +33,14 @@ RECORD = {
 }
 INSTANCE = Instance("acme__shapes-1", "acme/shapes", "0" * 40, "", "", ("a",), ("b",), "", "1.0")
 SPEC = {"python": "3.9", "install": "pip install -e .", "test_cmd": "pytest -rA", "pip_packages": ["Six==1.15.0"]}
+SPECS = {"acme/shapes": {"1.0": SPEC, "0.9": SPEC | {"python": "3.7"}}}
 LOCK = "dependencies:\n- python=3.9.20=h1_1\n- zlib=1.2.13=h2\n- pip=24.2=py39_0\n- pip: [six==1.16.0, shapes==9]\n"
 
 
 @pytest.fixture
 def official(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     files = {
-        "swebench/harness/constants/python.py": f"MAP_REPO_VERSION_TO_SPECS_PY = { ({'acme/shapes': {'1.0': SPEC}}) }",
+        "swebench/harness/constants/python.py": f"MAP_REPO_VERSION_TO_SPECS_PY = {SPECS}",
         "swebench/resources/swebench-og/acme__shapes/1/environment.yml": LOCK,
         "swebench/resources/swebench-og/acme__shapes/8/environment.yml": LOCK.replace("24.2", "25.0"),
         swe_bench.SETS["swe-bench-lite"].path: json.dumps(RECORD),
@@ -77,8 +79,20 @@ def test_recipes_come_from_the_official_files() -> None:
     assert (recipe.pins, recipe.install, recipe.test_command) == (own, "pip install -e .", "pytest -rA")
     without_lock = recipes.recipe_of(replace(INSTANCE, name="acme__shapes-7"), has_environment=False)
     assert without_lock.pins == replace(own, pip=(("six", "1.15.0"),))  # instance 8 is nearer, but of another version
+    other_python = recipes.recipe_of(replace(INSTANCE, name="acme__shapes-2", version="0.9"), has_environment=False)
+    assert other_python.pins == without_lock.pins
     with pytest.raises(DependencyError, match=r"do not say how to install acme/shapes 2\.0; .* --python ENV"):
         recipes.recipe_of(replace(INSTANCE, version="2.0"), has_environment=False)
+
+
+def test_system_packages_are_those_that_the_recipe_installs() -> None:
+    commands = [
+        "apt-get -y update && A=b apt-get install -y ffmpeg libfreetype6-dev && make install all",
+        "apt install gs",
+    ]
+    assert SystemPackages.installed_by(commands) == SystemPackages(("ffmpeg", "gs", "libfreetype6-dev"))
+    assert SystemPackages.installed_by(["apt-get update && apt-get install -y locales", "pip install six"]) is None
+    assert (conda_names("ffmpeg"), conda_names("libfreetype6-dev")) == (["ffmpeg"], ["libfreetype", "freetype"])
 
 
 @pytest.mark.parametrize(

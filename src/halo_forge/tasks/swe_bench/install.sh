@@ -23,7 +23,7 @@ done <../submodules/list
 
 # Make the layer: a virtual environment on top of the built one, which is read-only.
 site=../env/lib/python$minor/site-packages
-mkdir -p ../env/bin ../downloads || exit
+mkdir -p ../env/bin || exit
 if [ -n "$python" ]; then
     mkdir -p "$site"
     printf 'home = %s\ninclude-system-site-packages = true\n' "${python%/*}" >../env/pyvenv.cfg
@@ -42,7 +42,7 @@ bash -c "$pre_install" </dev/null
 git commit --quiet --all --allow-empty --message SWE-bench || exit
 SWE_DOWNLOADS=$TMPDIR/downloads bash -c "$install" </dev/null 2>&1 || {
     status=$?
-    cat ../downloads/.lacking >>"$result" 2>/dev/null
+    cat ../lacking >>"$result" 2>/dev/null
     exit $status
 }
 rm -f "$site"/{,__pycache__/}stored_downloads.*

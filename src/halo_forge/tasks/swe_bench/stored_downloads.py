@@ -18,7 +18,7 @@ def _open_stored(self, fullurl, *arguments, **options):  # type: ignore[no-untyp
         stored = _DIRECTORY / url.rpartition("/")[2]
         if stored.is_file():
             return _open(self, stored.as_uri())
-        with (_DIRECTORY / ".lacking").open("a") as lacking:
+        with (_DIRECTORY.parent / "lacking").open("a") as lacking:  # the directory itself may be read-only
             lacking.write(url + "\n")
     return _open(self, fullurl, *arguments, **options)
 

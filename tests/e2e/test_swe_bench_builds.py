@@ -1,0 +1,155 @@
+"""An instance whose build compiles C, and needs a submodule and a download. Its environment comes from conda-forge."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import os
+import zipfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+
+from e2e.conftest import CommandLine
+from e2e.test_cluster import judge_server
+from e2e.test_swe_bench import SCORE, verdicts
+from halo_forge.tasks.opening import open_judge
+from halo_forge.tasks.swe_bench.checkout import Tools
+from halo_forge.tasks.swe_bench.environments import Environment
+from halo_forge.tasks.swe_bench.recipes import Pins
+from halo_forge.tasks.swe_bench.system_packages import SystemPackages
+from halo_forge.verifiers.config import JudgeConfig
+from support.agents import scripted
+from support.https import FileServer, serving_files
+from support.instances import REPOSITORY, Shapes, commit_files, commit_submodule, prediction
+from support.serving import serving
+
+pytestmark = pytest.mark.slow
+
+PYTHON = "3.9.20"
+AREA = '#include "unit.h"\nint area(int width, int height) { return UNIT * (width + height); }\n'
+MODULE = "import ctypes, os\narea = ctypes.CDLL(os.path.dirname(__file__) + '/area.so').area\n"
+SETUP = """\
+import io, os, subprocess, sys, urllib.request, zipfile, setuptools
+sys.path.insert(0, "helpers")
+from flags import FLAGS
+
+SHA256 = {sha256!r}
+if not os.path.exists("build/unit.h"):
+    for name in ("first", "second"):  # the second is asked for once the first is there
+        archive = urllib.request.urlopen("http://{host}/" + name + ".zip").read()
+        zipfile.ZipFile(io.BytesIO(archive)).extractall("build")
+subprocess.run(["cc", *FLAGS, "-Ibuild", "area.c", "-o", "area.so"], check=True)
+setuptools.setup(name="shapes", py_modules=["shapes"])
+"""
+# The second test shows whether the library was compiled again.
+SCRIPT = """\
+touch ../started
+python -m pip install --no-build-isolation -e .
+python -c 'import shapes; assert shapes.area(3, 4) == 12' && echo PASSED area
+[ area.so -nt ../started ] && echo FAILED compiled_once || echo PASSED compiled_once
+"""
+
+
+@pytest.fixture(scope="module")
+def top(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The directory of the clones and the cache."""
+    try:
+        httpx.head("https://conda.anaconda.org/conda-forge/noarch/repodata.json", timeout=10)
+    except httpx.HTTPError:
+        pytest.skip("conda-forge can't be reached")
+    return tmp_path_factory.mktemp("builds")
+
+
+@pytest.fixture
+def server(top: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[FileServer]:
+    """The server of the download. The environment is built first, because a client that trusts it trusts no other."""
+    monkeypatch.setenv("XDG_CACHE_HOME", str(top))
+    Environment(Pins(PYTHON)).build(lambda: None)
+    with serving_files(tmp_path) as served:
+        yield served
+
+
+def make_repository(clones: Path, server: FileServer) -> Shapes:
+    archive = io.BytesIO()
+    with zipfile.ZipFile(archive, "w") as members:
+        members.writestr("unit.h", f"#define UNIT 1 // {server.host}\n")
+    server.files |= dict.fromkeys(("/first.zip", "/second.zip"), archive.getvalue())
+    setup = SETUP.format(sha256=hashlib.sha256(archive.getvalue()).hexdigest(), host=server.host)
+    helpers = commit_files(clones / "acme/helpers", {"flags.py": "FLAGS = ['-shared', '-fPIC', '-O2']\n"})
+    commit_files(clones / REPOSITORY, {"setup.py": setup, "area.c": AREA, "shapes.py": MODULE})
+    commit = commit_submodule(clones / REPOSITORY, "helpers", "https://github.com/acme/helpers.git", helpers)
+    return Shapes(clones, commit)
+
+
+def record_of(shapes: Shapes, gold: str) -> dict[str, Any]:
+    return {
+        "instance_id": "acme__shapes-1",
+        "repo": REPOSITORY,
+        "base_commit": shapes.commit,
+        "problem_statement": "The area of a rectangle is wrong.",
+        "patch": gold,
+        "FAIL_TO_PASS": ["area"],
+        "PASS_TO_PASS": ["compiled_once"],
+        "eval_script": SCRIPT,
+        "environment": f"dependencies: [python={PYTHON}]",
+    }
+
+
+@pytest.mark.repeats(1)
+@pytest.mark.parametrize("sandbox", ["strict", "confined"])
+def test_a_build_gets_its_sources_and_is_repeated_only_for_a_change_to_them(
+    halo: CommandLine, server: FileServer, sandbox: str
+) -> None:
+    shapes = make_repository(halo.directory / "clones", server)
+    env = {**server.env, "HALO_FORGE_REPOS": str(shapes.clones), "HALO_FORGE_SOURCES": ""}
+    in_python = {"shapes.py": f"{MODULE}area = int.__mul__\n"}
+    halo.write("set.jsonl", record_of(shapes, shapes.patch(in_python)))
+    with_leftovers = shapes.patch({**in_python, "plot.pickle": b"\0"})
+    in_c = shapes.patch({"area.c": AREA.replace("+", "*")})
+    downloading = f"import urllib.request\nurllib.request.urlopen('https://{server.host}/other.zip')\n"
+    halo.write("preds.jsonl", *map(prediction, (with_leftovers, in_c, shapes.patch({"setup.py": downloading}))))
+    answer = halo(*SCORE, "--sandbox", sandbox, env=env)
+    assert answer.status == 0, answer.err
+    found = verdicts(halo)
+    assert [line["outcome"] for line in found] == ["accepted", "wrong_answer", "wrong_answer"]
+    assert found[1]["detail"].startswith("1 of 2 tests did not pass:\ncompiled_once: failed")
+    assert server.requested == ["/first.zip", "/second.zip"]
+
+    work = (
+        "echo >>helpers/flags.py; echo 'area = int.__mul__' >>shapes.py; cc -O2 -E -dM area.c -Ibuild | grep OPTIMIZE"
+    )
+    with serving(scripted({"rectangle": [work]}), context=40_000) as model:
+        options = ("-m", model.url, "-p", "set.jsonl", "--sandbox", sandbox, "--no-hardware-metrics")
+        assert halo("benchmark", "run", *options, "-o", "r.json", "--fresh", env=env).status == 0
+    (sample,) = verdicts(halo)
+    assert (sample["outcome"], sample["text"]) == ("accepted", shapes.patch(in_python))
+    assert "the task does not let them be changed: helpers/flags.py" in sample["detail"]
+    assert sample["episode"]["steps"][0]["calls"][0]["output"] == ""
+
+
+def test_a_server_downloads_no_sources(halo: CommandLine, server: FileServer) -> None:
+    shapes = make_repository(halo.directory / "clones", server)
+    halo.write("set.jsonl", record_of(shapes, ""))
+    halo.write("preds.jsonl", prediction(""))
+    with judge_server(env={**server.env, "HALO_FORGE_REPOS": str(shapes.clones)}) as (address, _):
+        assert halo(*SCORE, "--cluster", address).status == 3
+    assert "the submodule 'helpers' is missing: a server does not download it" in verdicts(halo)[0]["detail"]
+
+
+def test_a_build_finds_the_system_packages(top: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(top))
+    environment = Environment(Pins(PYTHON))
+    system = SystemPackages(("libpng-dev", "pkg-config", "texlive"))
+    for part in (environment, system):
+        part.build(lambda: None)
+    program = b"#include <png.h>\nint main() { puts(png_get_libpng_ver(0)); }\n"
+    shell = "cc main.c $(pkg-config --cflags --libs libpng) $LDFLAGS && ./a.out && command -v pkg-config"
+    with open_judge(JudgeConfig()) as judge:
+        tools = Tools.built(judge.context, environment, system)
+        done = tools.run(shell, files={"main.c": program})
+    assert os.fsdecode(done.stdout).split() == ["1.6.37", f"{system.directory}/bin/pkg-config"], done.stderr
+    assert tools.left_out() == ["texlive"]
