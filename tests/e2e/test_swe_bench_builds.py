@@ -119,18 +119,17 @@ def test_a_build_gets_its_sources_and_is_repeated_only_for_a_change_to_them(
     assert found[1]["detail"].startswith("1 of 2 tests did not pass:\ncompiled_once: failed")
     assert server.requested == ["/first.zip", "/second.zip"]
 
-    work = (
-        "echo >>helpers/flags.py; echo 'area = int.__mul__' >>shapes.py; cc -O2 -E -dM area.c -Ibuild | grep OPTIMIZE"
-    )
+    work = "echo >>helpers/flags.py; echo 'area = int.__mul__' >>shapes.py; echo __OPTIMIZE__ | cc -O2 -E -P -"
     with serving(scripted({"rectangle": [work]}), context=40_000) as model:
         options = ("-m", model.url, "-p", "set.jsonl", "--sandbox", sandbox, "--no-hardware-metrics")
         assert halo("benchmark", "run", *options, "-o", "r.json", "--fresh", env=env).status == 0
     (sample,) = verdicts(halo)
     assert (sample["outcome"], sample["text"]) == ("accepted", shapes.patch(in_python))
     assert "the task does not let them be changed: helpers/flags.py" in sample["detail"]
-    assert sample["episode"]["steps"][0]["calls"][0]["output"] == ""
+    assert sample["episode"]["steps"][0]["calls"][0]["output"] == "__OPTIMIZE__\n"  # the macro is not defined
 
 
+@pytest.mark.nightly
 def test_a_server_downloads_no_sources(halo: CommandLine, server: FileServer) -> None:
     shapes = make_repository(halo.directory / "clones", server)
     halo.write("set.jsonl", record_of(shapes, ""))
@@ -140,6 +139,7 @@ def test_a_server_downloads_no_sources(halo: CommandLine, server: FileServer) ->
     assert "the submodule 'helpers' is missing: a server does not download it" in verdicts(halo)[0]["detail"]
 
 
+@pytest.mark.nightly
 def test_a_build_finds_the_system_packages(top: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(top))
     environment = Environment(Pins(PYTHON))
