@@ -69,7 +69,7 @@ FOR_COMMANDS = {
     "PYTHON": "A Python interpreter; with `--python`, the interpreter of that environment.",
     "PREBUILT": "The directory with the output of a project's [`setup` command](dependencies.md).",
 }
-INTERNAL = frozenset({"HALO_FORGE_JOB"})
+INTERNAL = frozenset({"HALO_FORGE_JOB", "SWE_DOWNLOADS"})
 """Variables that halo-forge sets for its own child processes. Users have no use for them."""
 
 _SECTIONS = {
