@@ -27,6 +27,8 @@ SETTINGS = {
     "Central.",
     "HALO_FORGE_REPOS": "A directory of local clones, as `OWNER/NAME`, that "
     "[SWE-bench](swe-bench.md#downloads-and-the-cache) uses instead of GitHub.",
+    "HALO_FORGE_SOURCES": "A directory of the archives that [SWE-bench's builds](swe-bench.md#compiled-projects) "
+    "would otherwise download.",
     "HALO_FORGE_CONDA_CHANNEL": "The URL of a mirror of conda-forge, for SWE-bench's environments.",
     "HALO_FORGE_SWE_CACHE_GB": "The most gigabytes that SWE-bench's clones, environments and instances take in the "
     "cache; by default 30.",
@@ -71,7 +73,7 @@ FOR_PROGRAMS = dict.fromkeys(
     ("HALO_FORGE_TASK", "HALO_FORGE_CONTEXT", "HALO_FORGE_MAX_TOKENS", "HALO_FORGE_PROGRAM_DIR"),
     "See [a program's file](agent-programs.md#a-programs-file).",
 )
-INTERNAL = frozenset({"HALO_FORGE_JOB"})
+INTERNAL = frozenset({"HALO_FORGE_JOB", "SWE_DOWNLOADS"})
 """Variables that halo-forge sets for its own child processes. Users have no use for them."""
 
 _SECTIONS = {
