@@ -16,6 +16,18 @@ from functools import cached_property
 PLACEHOLDER = "raise NotImplementedError  # write this body"
 """Stands in a project's file for the body of the function that a model has to write."""
 
+_TEST_FILE = re.compile(
+    r"(?:^|/)(?:tests?|e2e|testdata|fixtures|__(?:tests|snapshots|mocks|fixtures)__)/"
+    r"|(?:^|/)(?:test_[^/]*|tests?\.\w+|conftest\.py)$"
+    r"|(?:_tests?|_spec|\.test|\.test-d|\.spec)\.\w+$|Tests?\.(?:java|cs|php)$|\.snap$"
+)
+_TEST_SETUP = re.compile(
+    r"(?:^|/)(?:node_modules|\.cargo)/|^vendor/"
+    r"|(?:^|/)(?:pyproject\.toml|setup\.cfg|tox\.ini|\.?pytest\.(?:ini|toml)|go\.(?:mod|sum|work)|Cargo\.toml"
+    r"|package(?:-lock)?\.json|pnpm-(?:lock|workspace)\.yaml|[\w-]+\.lock|tsconfig[\w.-]*\.json|\.babelrc"
+    r"|(?:jest|vitest|vite|babel)\.(?:config|setup|workspace)\.\w+)$"
+)
+
 
 @dataclass(frozen=True)
 class Tree:
@@ -109,6 +121,31 @@ class Instance:
 
 
 @dataclass(frozen=True, slots=True)
+class Commit:
+    """What a project has in addition if it was made from a commit (docs/reference/commits.md).
+
+    The project's tree is the source before the commit with the tests after it. Its reference is the commit's change.
+
+    Attributes:
+        origin: the key under which this machine remembers the repository and its installed dependencies.
+        ecosystems: the names of the package managers whose installed packages the tests use.
+        roots: the directories from which Python imports the project.
+        earlier_tests: the hidden files as they were before the commit. An agent gets these in their place.
+        deleted: the paths of the reference that the commit deletes.
+    """
+
+    origin: str
+    ecosystems: tuple[str, ...] = ()
+    roots: tuple[str, ...] = ()
+    earlier_tests: Tree = Tree()
+    deleted: tuple[str, ...] = ()
+
+    def identity(self) -> dict[str, object]:
+        """The fields that affect a verdict or an episode, as input for `halo_forge.types.Problem.hash`."""
+        return {"ecosystems": self.ecosystems, "roots": self.roots, "earlier_tests": self.earlier_tests.digest}
+
+
+@dataclass(frozen=True, slots=True)
 class Project:
     """What an answer changes, and how the result is tested (docs/reference/projects.md).
 
@@ -122,6 +159,7 @@ class Project:
         task: the problem's prompt without the files and the answer format, for an agent.
         shown: the paths or patterns of the files that an agent sees besides the editable ones, if `hidden` is not set.
         hidden: the paths, patterns or directories that an agent does not see; it sees all other files.
+        commit: set if the project was made from a commit. No answer may then write a file that `comes_with_tests`.
     """
 
     tree: Tree
@@ -135,6 +173,7 @@ class Project:
     task: str | None = None
     shown: tuple[str, ...] = ()
     hidden: tuple[str, ...] | None = None
+    commit: Commit | None = None
 
     def paths(self) -> list[str]:
         """The paths of all files, before an answer changes any."""
@@ -148,6 +187,8 @@ class Project:
 
     def is_editable(self, path: str) -> bool:
         """Whether an answer may write this file."""
+        if self.commit is not None and comes_with_tests(path):
+            return False
         return is_inside(path) and any(matches(path, pattern) for pattern in self.editable)
 
     def is_visible(self, path: str) -> bool:
@@ -162,7 +203,9 @@ class Project:
         parts = {"editable": self.editable, "build": self.build, "test": self.test, "expected": expected}
         needs = {name: value for name, value in asdict(self.dependencies).items() if value}
         hidden = {} if self.hidden is None else {"hidden": self.hidden}
-        return {"tree": self.tree.digest, "files": dict(self.files), **parts, **needs, **hidden}
+        # A commit's reference has the tests that stand in Rust's source files.
+        commit = {} if self.commit is None else {"commit": self.commit.identity(), "reference": dict(self.reference)}
+        return {"tree": self.tree.digest, "files": dict(self.files), **parts, **needs, **hidden, **commit}
 
     def described(self) -> dict[str, str | None]:
         """Texts that show a reader how it is tested, by their headings."""
@@ -172,6 +215,16 @@ class Project:
             "test": self.test or None,
             "expected tests": "\n".join(self.expected_tests) or "those that the reference passes",
         }
+
+
+def is_test_file(path: str) -> bool:
+    """Whether the path is that of a test or of a test's data, in any language."""
+    return _TEST_FILE.search(path) is not None
+
+
+def comes_with_tests(path: str) -> bool:
+    """Whether a file is a test, configures the tests or declares dependencies, so that a commit's task supplies it."""
+    return is_test_file(path) or _TEST_SETUP.search(path) is not None
 
 
 def is_inside(path: str) -> bool:

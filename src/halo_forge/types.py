@@ -384,7 +384,9 @@ class Problem:
     @property
     def needs_agent(self) -> bool:
         """Whether an answer changes files that `prompt` does not show, so that a model has to look for itself."""
-        return self.work is not None and self.project is None
+        if self.project is not None:
+            return self.project.commit is not None
+        return self.work is not None
 
     @property
     def test_style(self) -> TestStyle:

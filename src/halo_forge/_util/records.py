@@ -60,6 +60,7 @@ class Source:
         notes: gets a line for each guess that was made while the file was read.
         folder: the real path of the file's directory; ``None`` if the records do not come from a user's file.
         trees: a cache of the project directories that the records refer to.
+        objects: a cache of the stored objects that the records refer to, by their names.
     """
 
     name: str
@@ -68,6 +69,7 @@ class Source:
     notes: list[str] = field(default_factory=list, compare=False)
     folder: Path | None = None
     trees: dict[Path, Tree] = field(default_factory=dict, compare=False)
+    objects: dict[str, bytes] = field(default_factory=dict, compare=False)
 
     def bad(self, what: str, where: int | Item | None = None) -> UserError:
         """An error with the message `what`, about a line, an item or the whole file."""

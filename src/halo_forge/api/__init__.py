@@ -247,9 +247,9 @@ def train_sft(model: PathLike, data: PathLike, **settings: Any) -> TrainingResul
 
 @like_from_repo(FromRepoSettings)
 def problems_from_repo(repository: PathLike, **settings: Any) -> RepositorySet:
-    """Make a problem set from a Python project with pytest tests, as ``halo-forge data from-repo`` does.
+    """Make a problem set from a repository's commits or Python functions, as ``halo-forge data from-repo`` does.
 
-    The keywords are its options, of which `python` and `output` are required. `run` takes the set that is returned.
+    The keywords are its options, of which `output` is required. `run` takes the set that is returned.
 
     Raises:
         UserError: a mistake in the arguments, or a project whose tests do not run.

@@ -19,24 +19,37 @@ from halo_forge.runs.planning import estimated_tokens, suitable_max_tokens
 
 
 def from_repo(options: FromRepoOptions) -> int:
-    """Run `data from-repo`, which makes a problem set from a Python project, and return its exit status."""
+    """Run `data from-repo`, which makes a problem set from a repository, and return its exit status."""
     spec = FromRepoSpec(**given(options, FromRepoSpec.model_fields))
     with stoppable() as cancel, Display(err()) as display:
         made = make_set(spec, display, cancel)
-    _show_left_out(made)
+    unit = "commit" if made.from_commits else "function"
+    _show_left_out(made, unit)
     if made.untried:
-        out().print(f"--limit left {pluralise(made.untried, 'function')} untried; a higher one adds to the set")
+        out().print(f"--limit left {pluralise(made.untried, unit)} untried; a higher one adds to the set")
     if not made.problems:
-        out().print(f"no function makes a problem; {made.path / LEFT_OUT_FILE} says why", soft_wrap=True)
+        out().print(f"no {unit} makes a problem; {made.path / LEFT_OUT_FILE} says why", soft_wrap=True)
         return 1
+    name = str(made.path) if "/" in str(made.path) else f"./{made.path}"  # a bare one may be a built-in set's
+    if made.from_commits:
+        _show_tasks(made, name)
+        return 0
     marked = len(made.in_process)
     out().print(f"{pluralise(len(made.problems), 'problem')} in {made.path}", style="bold", soft_wrap=True)
     out().print(f"{len(made.problems) - marked:>5} with the tests in another process than the answer")
     if marked:
         out().print(f"{marked:>5} in one process, where a pass can be forged: marked, and not trained on")
-    name = str(made.path) if "/" in str(made.path) else f"./{made.path}"  # a bare one may be a built-in set's
     _suggest_run(name)
     return 0
+
+
+def _show_tasks(made: RepositorySet, name: str) -> None:
+    """Print the yield of a set of commits, and the command that measures an agent on it."""
+    tried = len(made.problems) + sum(map(len, made.left_out.values()))
+    summary = f"{pluralise(len(made.problems), 'task')} from {pluralise(tried, 'commit')} in {made.path}"
+    out().print(summary, style="bold", soft_wrap=True)
+    command = f"{program()} benchmark run --model MODEL --prompts {shlex.quote(name)} --agent"
+    out().print(f"\nnext     {command}", soft_wrap=True)
 
 
 def _suggest_run(name: str) -> None:
@@ -50,10 +63,10 @@ def _suggest_run(name: str) -> None:
     out().print(f"{sizes}\n\nnext     {command}", soft_wrap=True)
 
 
-def _show_left_out(made: RepositorySet) -> None:
+def _show_left_out(made: RepositorySet, unit: str) -> None:
     if not made.left_out:
         return
-    table = plain_table("left out", "functions", "for example")
+    table = plain_table("left out", f"{unit}s", "for example")
     table.columns[1].justify = "right"
     table.columns[2].overflow = "fold"
     for reason, ids in made.left_out.items():

@@ -1,4 +1,4 @@
-"""Runs all steps that make a problem set from a repository. The steps themselves are in the other modules."""
+"""Chooses the kind of set, and runs all steps that make one from functions. The steps are in the other modules."""
 
 from __future__ import annotations
 
@@ -7,24 +7,26 @@ import threading
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date
 from pathlib import Path
 
 from halo_forge.errors import Cancelled, StoreError, UserError, quote_path
 from halo_forge.events import Counted, Done, Listener, Note
+from halo_forge.from_repo.commits.build import make_from_commits
 from halo_forge.from_repo.files import Snapshot, import_roots, read_repository
 from halo_forge.from_repo.folder import TREE, Manifest, SetFolder
 from halo_forge.from_repo.history import History
 from halo_forge.from_repo.imports import documented_base
 from halo_forge.from_repo.modules import Function, Module, functions_of, read_modules
 from halo_forge.from_repo.prompt import function_prompt
+from halo_forge.from_repo.request import Request
 from halo_forge.from_repo.screening import LeftOut, Reason, Screening
 from halo_forge.from_repo.spec import FromRepoSpec, RepositorySet
 from halo_forge.from_repo.survey import Survey, survey
 from halo_forge.problems.projects.blanks import BlankRecord, with_blank
 from halo_forge.tasks.opening import open_judge
-from halo_forge.tasks.repository.jobs import Checkout
+from halo_forge.tasks.repository.jobs import Checkout, is_test
 from halo_forge.tasks.repository.origins import remember
 from halo_forge.tasks.repository.verifier import parts_of
 from halo_forge.types import JSONObject, Language, Problem
@@ -38,20 +40,22 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
 
     Raises:
         UserError: a mistake in the spec, or a project whose tests don't run.
-        Cancelled: `cancel` was set. The functions that were already checked are stored.
+        Cancelled: `cancel` was set. What was already checked is stored.
     """
     if spec.unsafe:
         listener(
             Note("no sandbox: the tests will run with your own rights, and nothing hides the originals (--unsafe)")
         )
     try:
-        folder, untried = _make(spec, listener, cancel)
+        request = Request.of(spec)
+        of_functions = None if _wants_commits(request) else _make_from_functions(request, listener, cancel)
+        folder, untried = of_functions or make_from_commits(request, listener, cancel)
     except Cancelled:
         listener(Note("stopped; run the same command to resume"))
         raise
     finally:
         listener(Done())
-    if folder.problems and folder.path.resolve().is_relative_to(Path(spec.repository).resolve()):
+    if of_functions and folder.problems and folder.path.resolve().is_relative_to(Path(spec.repository).resolve()):
         advice = "move it out of the repository"
         listener(Note(f"note: {folder.path} has a copy of the tests, which pytest may collect; {advice}"))
     left_out = {}
@@ -59,11 +63,27 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
         if ids := tuple(one.id for one in folder.left_out.values() if one.reason == reason):
             left_out[reason.value] = ids
     in_process = tuple(name for name, is_marked in folder.problems.items() if is_marked)
-    return RepositorySet(folder.path, tuple(folder.problems), in_process, left_out, untried)
+    return RepositorySet(folder.path, tuple(folder.problems), in_process, left_out, untried, of_functions is None)
 
 
-def _make(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) -> tuple[SetFolder, int]:
-    """Make the set. Returns its folder, and the number of functions that were not tried because of the limit."""
+def _wants_commits(request: Request) -> bool:
+    """Whether the user asks for commits, or the names of the files show that there is no Python function to use."""
+    if request.spec.commits or request.spec.test is not None:
+        return True
+    if not request.history.tracked:
+        return False
+    paths = request.history.tracked | request.history.untracked
+    if not any(path.endswith(".py") and not is_test(path) for path in paths):
+        return True
+    # A project in another language may have some scripts in Python.
+    return request.spec.python is None and not any(path.endswith(".py") and is_test(path) for path in paths)
+
+
+def _make_from_functions(request: Request, listener: Listener, cancel: threading.Event) -> tuple[SetFolder, int] | None:
+    """Make the set. Returns its folder, and the number of functions that were not tried because of the limit.
+
+    Returns ``None`` if no function has a docstring, and commits can be used instead.
+    """
 
     def note(text: str) -> None:
         listener(Note(f"note: {text}"))
@@ -71,27 +91,28 @@ def _make(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) -> tu
     def count_tests(done: int, total: int) -> None:
         listener(Counted("tests", done, total))
 
-    root, output = (Path(os.path.realpath(path)) for path in (spec.repository, spec.output))
-    since, typed = spec.selection().since, quote_path(str(spec.repository))
-    if not root.is_dir():
-        raise UserError(f"{typed} is no directory; name the one in which you run pytest")
-    folder, history = SetFolder(Path(spec.output)), History(root)
-    if root.is_relative_to(output):
-        raise UserError(f"-o {quote_path(str(spec.output))} has the repository in it; name a new directory")
+    spec, root, output, history = request.spec, request.root, request.output, request.history
+    since, typed = spec.selection().since, request.typed
+    folder = SetFolder(Path(spec.output))
     if since is not None and history.why_no_dates is not None:
         raise UserError(f"--since needs the history of {typed}, but {history.why_no_dates}")
-    python = find_interpreter(str(spec.python))
+    environment = request.required_python()
+    python = find_interpreter(environment)
     snapshot = read_repository(root, history)
-    tree, tests = snapshot.tree, [_test_path(root, str(path)) for path in spec.tests]
+    tree, tests = snapshot.tree, request.tests
     inputs = {"files": tree.digest, "packages": python.packages, "--since": since and str(since), "--tests": tests}
-    earlier = None if spec.fresh else folder.earlier_survey(inputs)
-    with open_judge(spec.judge_config(), cancel) as opened:
+    with open_judge(replace(spec.judge_config(), python=environment), cancel) as opened:
         checkout = Checkout(opened.context, python, tree, import_roots(root, tree, python), (root, output))
         modules = read_modules(checkout)
         functions = functions_of(modules)
         documented = _documented(functions, modules)
+        if not documented and history.tracked:
+            note("no Python function has a docstring, so the tasks are made from commits")
+            return None
         if not documented:
             raise UserError(f"{typed} has no Python function with a docstring and a body, outside of its tests")
+        manifest = None if spec.fresh else folder.earlier({"--commits": None, **inputs})
+        earlier = None if manifest is None else manifest.survey
         for line in (*filter(None, [opened.sandbox.notice]), *_notes(snapshot)):
             note(line)
         found = earlier or survey(checkout, functions, tests, count_tests)
@@ -101,7 +122,7 @@ def _make(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) -> tu
             if earlier is not None:
                 note(f"resuming the set in {spec.output}; --fresh makes it again")
             try:
-                remember(tree, Path(os.path.abspath(str(spec.python))), (root, output))
+                remember(tree, Path(os.path.abspath(environment)), (root, output))
             except (OSError, StoreError):
                 note("the cache can't be written, so runs of this set need --python again")
             shown = {path: module for path, module in modules.items() if path not in found.of_tests}
@@ -117,14 +138,6 @@ def _documented(functions: Sequence[Function], modules: Mapping[str, Module]) ->
     """The ids of the functions that have a docstring, or that inherit one."""
     by_name = {module.name: module for module in modules.values()}
     return frozenset(one.id for one in functions if one.definition.summary or documented_base(one, by_name))
-
-
-def _test_path(root: Path, typed: str) -> str:
-    """Convert a test path, relative to the repository or the working directory, to a path in the repository."""
-    for path in (Path(os.path.realpath(root / typed)), Path(os.path.realpath(typed))):
-        if path.is_relative_to(root) and path.exists():
-            return f"./{path.relative_to(root)}"
-    raise UserError(f"--tests {quote_path(typed)} is not in the repository; name a file or a directory of it")
 
 
 def _notes(snapshot: Snapshot) -> Iterable[str]:

@@ -82,6 +82,11 @@ def read_repository(root: Path, history: History) -> Snapshot:
     return snapshot
 
 
+def is_secret(name: str) -> bool:
+    """Whether a file of this name holds credentials, even if git tracks it."""
+    return _SECRET.fullmatch(name) is not None
+
+
 def import_roots(root: Path, tree: Tree, python: Interpreter) -> tuple[str, ...]:
     """The directories for ``sys.path``: those of an editable install, ``src`` and the like, and the tree's root."""
     installed = (Path(os.path.realpath(directory)) for directory in python.directories)
@@ -136,7 +141,7 @@ def _why_withheld(root: Path, path: str, history: History) -> str | None:
     real = Path(os.path.realpath(root / path))
     names = (PurePosixPath(path).name, real.name)
     is_public = path in history.tracked or (is_test(path) and not history.tracked)  # tests may have dummy keys
-    if any(_SECRET.fullmatch(name) or (_MAY_BE_SECRET.fullmatch(name) and not is_public) for name in names):
+    if any(is_secret(name) or (_MAY_BE_SECRET.fullmatch(name) and not is_public) for name in names):
         return "may be secret"
     if not is_inside(path) or not real.is_relative_to(root) or not real.is_file():
         return "are no plain files of the repository"

@@ -1,7 +1,7 @@
-"""Stores a set in a folder: the source tree, the problems, the rejected functions and a manifest.
+"""Stores a set in a folder: the source files, the problems, what was rejected and a manifest.
 
-Each function is appended as soon as it is kept or rejected. So the folder is always a usable set, and an interrupted
-build can be resumed.
+Each function or commit is appended as soon as it is kept or rejected. So the folder is always a usable set, and an
+interrupted build can be resumed.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from pydantic import BaseModel, ValidationError
 from halo_forge.errors import StoreError, quote_path
 from halo_forge.from_repo.screening import LeftOut
 from halo_forge.from_repo.survey import Survey
+from halo_forge.problems.projects.objects import OBJECTS
 from halo_forge.problems.projects.tree import read_tree
 from halo_forge.problems.registry import SET_FILE
 from halo_forge.project import Tree
@@ -34,10 +35,11 @@ class Manifest(BaseModel):
 
     Attributes:
         inputs: the values that determine the problems, keyed by the names that error messages use for them.
+        survey: ``None`` for a set of commits.
     """
 
     inputs: JSONObject
-    survey: Survey
+    survey: Survey | None = None
 
 
 class SetFolder:
@@ -45,7 +47,8 @@ class SetFolder:
 
     Attributes:
         problems: whether each problem in it is marked ``in_process``, by id.
-        left_out: the rejected functions, by id.
+        left_out: the rejected functions or commits, by id.
+        flaky_tests: the tests that have been flaky at any of its commits.
     """
 
     def __init__(self, path: Path) -> None:
@@ -53,13 +56,14 @@ class SetFolder:
         self.path = path
         self.problems: dict[str, bool] = {}
         self.left_out: dict[str, LeftOut] = {}
+        self.flaky_tests: set[str] = set()
         self._appenders = {name: Appender(path / name) for name in (SET_FILE, LEFT_OUT_FILE)}
         with store_errors(path):
             if os.path.lexists(path) and not (path / MANIFEST).is_file() and (not path.is_dir() or any(path.iterdir())):
                 raise StoreError(f"{quote_path(str(path))} exists, and is no set from a repository; choose another -o")
 
-    def earlier_survey(self, inputs: JSONObject) -> Survey | None:
-        """The test survey that is stored in this folder; ``None`` if the folder has no set yet.
+    def earlier(self, inputs: JSONObject) -> Manifest | None:
+        """The manifest that is stored in this folder; ``None`` if the folder has no set yet.
 
         Raises:
             StoreError: the stored set was made from other `inputs`, or its manifest cannot be read.
@@ -73,10 +77,10 @@ class SetFolder:
             raise StoreError(f"{quote_path(str(self.path / MANIFEST))} cannot be read; {advice}") from None
         if differing := [name for name, value in inputs.items() if manifest.inputs.get(name) != value]:
             raise StoreError(f"the set in {quote_path(str(self.path))} was made with other {differing[0]}; {advice}")
-        return manifest.survey
+        return manifest
 
     @contextmanager
-    def opened(self, manifest: Manifest, tree: Tree, *, is_new: bool) -> Iterator[None]:
+    def opened(self, manifest: Manifest, tree: Tree | None, *, is_new: bool) -> Iterator[None]:
         """Start a new set or resume the stored one. No other process can write to it until the context ends."""
         with ExitStack() as stack:
             with store_errors(self.path):
@@ -85,22 +89,33 @@ class SetFolder:
                 if is_new:
                     for name in self._appenders:
                         (self.path / name).unlink(missing_ok=True)
+                    for name in (OBJECTS, TREE):
+                        shutil.rmtree(self.path / name, ignore_errors=True)
                     (self.path / MANIFEST).write_bytes(manifest.model_dump_json().encode())  # in place, for the lock
                 (self.path / SET_FILE).touch()  # so that a run recognises even an empty set
-                self._write_tree(tree)
+                if tree is not None:
+                    self._write_tree(tree)
                 self._read()
             for appender in self._appenders.values():
                 stack.enter_context(closing(appender))
             yield
 
     def add(self, decided: JSONObject | LeftOut) -> None:
-        """Append the record of a problem, or a function that is left out."""
+        """Append the record of a problem, or what is left out."""
         if isinstance(decided, LeftOut):
-            self._appenders[LEFT_OUT_FILE].append(json.dumps(decided.model_dump()).encode() + b"\n")
-            self.left_out[decided.id] = decided
+            self._appenders[LEFT_OUT_FILE].append(json.dumps(decided.model_dump(exclude_none=True)).encode() + b"\n")
         else:
             self._appenders[SET_FILE].append(json.dumps(decided).encode() + b"\n")
-            self.problems[decided["id"]] = decided["in_process"]
+        self._note(decided)
+
+    def _note(self, decided: JSONObject | LeftOut) -> None:
+        if isinstance(decided, LeftOut):
+            self.left_out[decided.id] = decided
+            self.flaky_tests.update(decided.flaky_tests or ())
+        else:
+            self.problems[decided["id"]] = bool(decided.get("in_process"))
+            if "repo_commit" in decided:
+                self.flaky_tests.update(decided["repo_commit"]["dropped_tests"]["flaky"])
 
     def _write_tree(self, tree: Tree) -> None:
         directory = self.path / TREE
@@ -115,8 +130,10 @@ class SetFolder:
 
     def _read(self) -> None:
         try:
-            self.problems = {record["id"]: bool(record.get("in_process")) for record in self._records(SET_FILE)}
-            self.left_out = {record["id"]: LeftOut(**record) for record in self._records(LEFT_OUT_FILE)}
+            for record in self._records(SET_FILE):
+                self._note(record)
+            for record in self._records(LEFT_OUT_FILE):
+                self._note(LeftOut(**record))
         except (ValueError, LookupError, TypeError):
             raise StoreError(f"a line in {quote_path(str(self.path))} is damaged; make it again with --fresh") from None
 

@@ -13,6 +13,11 @@ _BLAME = re.compile(rb"^author-time (-?\d+)$", re.MULTILINE)
 _FEWEST_LETTERS = 12  # a shorter line, such as ``else:``, may survive a rewrite by chance
 
 
+def git_command(root: Path, *arguments: str) -> list[str]:
+    """A command of git in the directory `root` that takes no optional lock and starts no file monitor."""
+    return ["git", "--no-optional-locks", "-c", "core.fsmonitor=", "-C", str(root), *arguments]
+
+
 class History:
     """The git history of a directory, which need not be in a git repository.
 
@@ -55,8 +60,8 @@ class History:
         return frozenset(self._git("ls-files", "-z", *options).decode(errors="surrogateescape").split("\0")[:-1])
 
     def _git(self, *arguments: str) -> bytes:
-        """The output of git; empty if it fails or is missing. It writes nothing and starts no file monitor."""
-        command = ["git", "--no-optional-locks", "-c", "core.fsmonitor=", "-C", str(self._root), *arguments]
+        """The output of git; empty if it fails or is missing."""
+        command = git_command(self._root, *arguments)
         try:
             return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=True).stdout
         except (OSError, subprocess.CalledProcessError):

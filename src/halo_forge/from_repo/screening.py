@@ -32,7 +32,7 @@ _ANY_OBJECT = """\
 
 
 class Reason(StrEnum):
-    """The reasons why a function does not become a problem."""
+    """The reasons why a function or a commit does not become a problem."""
 
     UNDOCUMENTED = "no docstring"
     ONE_LINE = "written on one line"
@@ -43,13 +43,26 @@ class Reason(StrEnum):
     FLAKY = "the original is flaky"
     WEAK_TESTS = "its tests pass a wrong answer"
 
+    ROOT = "has no parent"
+    MERGE = "is a merge"
+    NO_SOURCE = "changes no source"
+    NO_TESTS = "adds or changes no test"
+    TOO_LARGE = "is too large"
+    SHORT_MESSAGE = "its message says too little"
+    NO_PATCH = "its patch does not apply"
+    TESTS_DO_NOT_RUN = "no test passes after it"
+    NO_TEST_FAILS = "no test goes from failing to passing"
+    UNKNOWABLE = "its tests need an unstated name or text"
+    FLAKY_TESTS = "its tests are flaky"
+
 
 class LeftOut(BaseModel):
-    """A function that did not become a problem, with the reason. It is one line of ``left-out.jsonl``."""
+    """A function or a commit that did not become a problem, with the reason. It is one line of ``left-out.jsonl``."""
 
     id: str
     reason: Reason
     detail: str = ""
+    flaky_tests: list[str] | None = None
 
 
 class Screening:

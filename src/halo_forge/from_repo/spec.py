@@ -23,12 +23,15 @@ class FromRepoSettings(JudgingSettings):
     """The settings of ``data from-repo``.
 
     Attributes:
-        tests: the files or directories of the tests to use; if empty, those that pytest finds.
+        commits: whether to make tasks from commits, even if there are Python functions to use.
+        test: a shell command that runs the tests and writes a report to ``$REPORT``. It implies `commits`.
+        tests: the files or directories of the tests to use; if empty, those that the test runner finds.
         fresh: whether to replace a set that is in `output`.
     """
 
-    python: PathName
     output: PathName
+    commits: bool = False
+    test: str | None = None
     since: str | None = None
     limit: int | None = None
     tests: Annotated[Sequence[PathName], parsed_by(several)] = ()
@@ -38,6 +41,8 @@ class FromRepoSettings(JudgingSettings):
     def _fits_repositories(self) -> Self:
         for name in sorted(self.given().keys() & NOT_FOR_FROM_REPO):
             raise UserError(f"{option(name)} is for judging answers, not for making a set; leave it out")
+        if self.test is not None and not self.test.strip():
+            raise UserError("--test is empty; give a command that runs the tests and writes a report to $REPORT")
         self.selection()
         return self
 
@@ -47,7 +52,7 @@ class FromRepoSettings(JudgingSettings):
 
 
 class FromRepoSpec(FromRepoSettings):
-    """A set to be made from `repository`, the directory in which pytest is run."""
+    """A set to be made from `repository`, the directory in which its tests are run."""
 
     repository: PathName
 
@@ -58,9 +63,10 @@ class RepositorySet:
 
     Attributes:
         problems: the ids of its problems.
-        in_process: the ids of those whose tests run in the answer's process.
-        left_out: the ids of the functions that made no problem, by reason.
-        untried: how many functions were not tried, because the limit was reached.
+        in_process: the ids of the functions whose tests run in the answer's process.
+        left_out: the ids of the functions or commits that made no problem, by reason.
+        untried: how many functions or commits were not tried, because the limit was reached.
+        from_commits: whether the problems are commits, and not functions.
     """
 
     path: Path
@@ -68,6 +74,7 @@ class RepositorySet:
     in_process: tuple[str, ...] = field(repr=False)
     left_out: Mapping[str, tuple[str, ...]] = field(repr=False)
     untried: int = 0
+    from_commits: bool = False
 
     def __fspath__(self) -> str:
         return os.path.abspath(self.path)  # a bare name could be that of a built-in set

@@ -14,7 +14,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from halo_forge.types import Language, Problem
+from halo_forge.types import Language, Problem, SampleForm
 
 _SURROGATE = re.compile(r"[\ud800-\udfff]")
 _INVALID = re.compile(r"[\0\ud800-\udfff]")
@@ -35,6 +35,8 @@ def escape_invalid_characters(problem: Problem, location: str) -> Problem:
     """
     codes = (problem.tests, problem.preamble, problem.solution)
     tests, preamble, solution = (None if code is None else _escaped(code, problem.language) for code in codes)
+    if problem.solution_form is SampleForm.PATCH:
+        solution = problem.solution  # git needs its exact bytes
     cases = tuple(
         replace(case, stdin=_replaced(case.stdin), expected_output=_replaced(case.expected_output))
         for case in problem.cases

@@ -43,7 +43,9 @@ from halo_forge.problems.fields import (
 )
 from halo_forge.problems.ids import positional_id
 from halo_forge.problems.projects.blanks import BlankRecord, with_blank
+from halo_forge.problems.projects.commits import CommitRecord, with_commit
 from halo_forge.problems.projects.keys import ProjectRecord, named_tree, read_project
+from halo_forge.problems.projects.objects import objects_beside
 from halo_forge.problems.references import reference_files, reference_text
 from halo_forge.types import (
     Case,
@@ -67,7 +69,8 @@ DEFAULT_TOLERANCE = 1e-6
 MAX_TEMPERATURE = 10.0
 ID_KEYS = ("task_id", "problem_id", "question_id")  # what other tools call the id
 _QUESTION_KEYS = ("question", "problem", "problem_statement", "instruction")
-TEST_KEYS = ("tests", "cases", "expected_output", "command", "project", "repo_function")  # at most one a problem
+# A problem has at most one of these.
+TEST_KEYS = ("tests", "cases", "expected_output", "command", "project", "repo_function", "repo_commit")
 
 Choice = TypeVar("Choice", bound=StrEnum)
 Stop = Annotated[Characters, Field(min_length=1)]  # whitespace alone is allowed, such as a newline
@@ -108,6 +111,7 @@ class ProblemRecord(StrictRecord):
     files: dict[str, Characters] | None = None
     project: ProjectRecord | None = None
     repo_function: BlankRecord | None = None
+    repo_commit: CommitRecord | None = None
     prompt_is_code: bool | None = None
     solution: Code | None = None
     time_limit: Annotated[float, Field(gt=0, le=MAX_TIME_S, allow_inf_nan=False)] | None = None
@@ -154,6 +158,8 @@ def to_problem(record: Record, source: Source) -> Problem:
         interactor=interactor,
     )
     try:
+        if fields.repo_commit is not None:
+            return with_commit(problem, fields.repo_commit, objects_beside(source))
         if fields.repo_function is not None:
             return with_blank(problem, fields.repo_function, named_tree(fields.repo_function.tree, source))
         return problem if fields.project is None else read_project(problem, fields.project, source)

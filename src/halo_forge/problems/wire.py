@@ -19,11 +19,14 @@ from halo_forge.types import JSONObject, Problem
 def to_wire(problem: Problem) -> JSONObject:
     """The problem as JSON for a request. A project's files are sent separately in Base64, because JSON has no bytes."""
     project = problem.project or Project(Tree(), editable=(), test="")
-    fields = asdict(replace(problem, project=replace(project, tree=Tree())))
+    commit = project.commit and replace(project.commit, earlier_tests=Tree())  # only an agent needs them
+    fields = asdict(replace(problem, project=replace(project, tree=Tree(), commit=commit)))
     instance = fields.pop("instance")
     if problem.work is None:
         return {"problem": fields | {"project": None}}
     fields["project"] |= {"tree": {}, "instance": instance}
+    if commit is not None:
+        fields["project"]["commit"]["earlier_tests"] = {}
     files = {path: base64.b64encode(content).decode() for path, content in project.tree.files.items()}
     return {"problem": fields, "tree": files, "executable": sorted(project.tree.executable)}
 

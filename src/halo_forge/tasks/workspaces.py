@@ -27,16 +27,22 @@ _DISK_MB = 4096
 _MIN_MEMORY_MB = 4096
 _MIN_PROCESSES = 512
 _SET_UP_S = 600
+_IGNORE_LINKS = "mkdir -p .git/info && echo node_modules >>.git/info/exclude"
 
 
 @dataclass(frozen=True, slots=True)
 class Surroundings:
-    """What the commands in a workspace get besides the task's files; see `Workspace`."""
+    """What the commands in a workspace get besides the task's files; see `Workspace`.
+
+    Attributes:
+        linking: a shell script that links the dependencies into the tree or the home directory.
+    """
 
     read_only: tuple[Path, ...]
     env: Mapping[str, str]
     hidden: tuple[Path, ...] = ()
     programs: Mapping[str, Path] = field(default_factory=dict)
+    linking: str = ""
 
 
 def tool_variables(python: Interpreter, dependencies: Sequence[Dependency]) -> dict[str, str]:
@@ -76,6 +82,8 @@ def open_tree(context: JudgeContext, problem: Problem, tree: Tree, path: str, su
         )
     first_commit = shell_script(__package__, "workspaces.sh")
     run_set_up(workspace, first_commit, "git could not be set up in the workspace")
+    if surroundings.linking:
+        run_set_up(workspace, f"{_IGNORE_LINKS}\n{surroundings.linking}", "the dependencies could not be linked")
     return workspace
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Annotated, ClassVar
 
 import typer
@@ -11,12 +11,13 @@ from halo_forge.cli import options
 from halo_forge.cli.options import JudgingOptions
 
 HELP = """\
-Make a problem set from a Python project with pytest tests.
+Make a problem set from your own repository.
 
-A documented function that the tests run loses its body. The problem is kept if the original passes twice in the
-sandbox, and the blank fails. The repository is only read. The same command resumes.
+With --commits, a commit whose tests fail before it and pass after it becomes a task for an agent. pytest, go test,
+cargo test, vitest and jest are recognised. Otherwise, a documented Python function that the tests run loses its body.
+The repository is only read, and its code runs only in the sandbox. The same command resumes.
 
-Exit status: 0 the set has problems, 1 no function makes one, 2 a mistake in the command or its files, 130 stopped.
+Exit status: 0 the set has problems, 1 nothing makes one, 2 a mistake in the command or its files, 130 stopped.
 """
 
 
@@ -24,33 +25,50 @@ Exit status: 0 the set has problems, 1 no function makes one, 2 a mistake in the
 class FromRepoOptions(JudgingOptions):
     """The options of ``data from-repo``."""
 
-    COMMON = ("python", "output", "limit", "since", "tests", "fresh")
+    COMMON = ("commits", "output", "limit", "since", "python", "test", "tests", "fresh")
     LEFT_OUT: ClassVar = {
-        "verifier": "a repository's functions have a verifier of their own",
+        "verifier": "a repository's own tests judge its problems",
         "time_limit": "each problem gets a limit from the time that its original takes",
         "memory_limit": "a problem stores no memory limit; give it to the run",
-        "compile_flags": "nothing is compiled",
+        "compile_flags": "a repository is built with its own flags",
         "cluster": "the repository and its environment are on this machine",
     }
 
     repository: Annotated[
-        str, typer.Argument(metavar="PATH", parser=options.typed_path, help="The directory in which you run pytest.")
+        str, typer.Argument(metavar="PATH", parser=options.typed_path, help="The directory in which you run the tests.")
     ]
     python: Annotated[
-        str,
-        options.path_option("--python", metavar="ENV", help="A virtual environment in which the project's tests pass."),
-    ] = field()
+        str | None,
+        options.path_option(
+            "--python", metavar="ENV", help="A virtual environment in which the tests pass; by default PATH/.venv."
+        ),
+    ] = None
+    commits: Annotated[
+        bool,
+        typer.Option("--commits", help="Make tasks from commits; the default if there is no Python function to use."),
+    ] = False
+    test: Annotated[
+        str | None,
+        typer.Option(
+            metavar="COMMAND",
+            help="Run the tests with this command, which writes a report to $REPORT; implies --commits.",
+            show_default=False,
+        ),
+    ] = None
     output: Annotated[str, options.path_option("--output", "-o", metavar="DIR", help="A new directory for the set.")]
     since: Annotated[
         str | None,
         typer.Option(
             metavar="DATE",
-            help="Only functions that git says were written from this day or month on.",
+            help="Only commits or functions from this day or month on.",
             show_default=False,
         ),
     ] = None
     limit: Annotated[
-        int | None, typer.Option(help="Stop at this many problems, drawn from all files.", show_default="all")
+        int | None,
+        typer.Option(
+            help="Stop at this many problems: the newest commits, or functions of all files.", show_default="all"
+        ),
     ] = None
     tests: Annotated[
         list[str] | None,

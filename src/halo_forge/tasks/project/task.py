@@ -6,6 +6,7 @@ import threading
 from collections.abc import Callable
 from dataclasses import replace
 
+from halo_forge.dependencies.installed import link_npm_packages
 from halo_forge.project import Project, Tree, matches
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Kind, TaskContext
@@ -21,12 +22,18 @@ from halo_forge.types import Answer, Problem, Sample, Verdict
 def describe(problem: Problem) -> str:
     project = project_of(problem)
     kept = f"Only your changes to {', '.join(project.editable)} are kept."
+    if project.commit is not None:
+        kept = "Your changes to the tests, to their configuration and to the declared dependencies are not kept."
     return f"{(project.task or problem.prompt).strip()}\n\n{kept}"
 
 
 def visible_files(project: Project) -> Tree:
     """The files of a project that an agent sees."""
-    return files_of(project, filter(project.is_visible, project.paths()))
+    visible = files_of(project, filter(project.is_visible, project.paths()))
+    if project.commit is None:
+        return visible
+    earlier = project.commit.earlier_tests
+    return Tree({**visible.files, **earlier.files}, visible.executable | earlier.executable)
 
 
 def patch_rules(project: Project) -> PatchRules:
@@ -59,7 +66,8 @@ class ProjectTask:
         self.verifier.check_reference(problem)
 
     def open(self, problem: Problem, path: str) -> Workspace:
-        return open_tree(self._context, problem, visible_files(project_of(problem)), path, self._surroundings(problem))
+        surroundings = self._surroundings(problem, path)
+        return open_tree(self._context, problem, visible_files(project_of(problem)), path, surroundings)
 
     def answer(self, problem: Problem, workspace: Workspace) -> Answer:
         return collect_patch(self._context, workspace, patch_rules(project_of(problem)))
@@ -67,12 +75,14 @@ class ProjectTask:
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         return self.verifier.verify(problem, sample)
 
-    def _surroundings(self, problem: Problem) -> Surroundings:
+    def _surroundings(self, problem: Problem, path: str) -> Surroundings:
         project, python = project_of(problem), self._context.interpreter
         dependencies = self.verifier.dependencies(problem)
+        if project.commit is not None:
+            return self.verifier.commits.for_workspace(project, dependencies, path)
         if project.dependencies.setup and not all(map(project.is_visible, project.dependencies.setup_files)):
             dependencies = dependencies[:-1]  # the setup may have built the hidden tests
-        surroundings = with_tools(python, dependencies)
+        surroundings = replace(with_tools(python, dependencies), linking=link_npm_packages(project))
         if python.packages is None:
             return surroundings
         # The user's environment may have a copy of the project, with the fix.

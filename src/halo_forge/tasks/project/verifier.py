@@ -23,14 +23,16 @@ from halo_forge._util.cache import cache_path, cached_directory
 from halo_forge.answers.edits import edited_files, recaps
 from halo_forge.answers.extract import Refusal
 from halo_forge.dependencies import packages_of, store
+from halo_forge.dependencies.installed import link_npm_packages
 from halo_forge.dependencies.store import Dependency, DependencyError
 from halo_forge.errors import JudgeError, quote
 from halo_forge.project import Project
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.sandbox.environment import MEBIBYTE, speedups_enabled
-from halo_forge.tasks.project import forgery, messages, own_tests
+from halo_forge.tasks.project import forgery, inline_tests, messages, own_tests
 from halo_forge.tasks.project.applying import Patched, apply_patch
 from halo_forge.tasks.project.command import TestRun, project_command
+from halo_forge.tasks.project.commits import CommitSurroundings, setup_project
 from halo_forge.tasks.project.expected import ExpectedTest, expected_from, has_variants, results_of
 from halo_forge.tasks.project.reports import Status, TestResult, lacks_test_names
 from halo_forge.tasks.project.setup import setup_of
@@ -71,6 +73,7 @@ class ProjectVerifier:
         self._context = context
         self._versions = versions
         self._python = context.interpreter
+        self.commits = CommitSurroundings(context)
         self._locks = defaultdict[str, threading.Lock](threading.Lock)
         self._of_reference: dict[str, _Baseline | str] = {}  # or why it fails
         self._of_untouched: dict[str, _Baseline] = {}
@@ -86,6 +89,8 @@ class ProjectVerifier:
 
         # Find the changes that count.
         is_patch = sample.form is SampleForm.PATCH
+        if project.commit is not None:  # a file of answers does not say which form they have
+            is_patch = is_patch or sample.text.startswith("diff --git ")
         changes = apply_patch(self._context, project, sample.text) if is_patch else edited_files(problem, sample)
         if isinstance(changes, Refusal):
             return builder.build(changes.outcome, compiled=False, detail=changes.detail, errors=changes.detail)
@@ -93,10 +98,12 @@ class ProjectVerifier:
         files = changes.files if isinstance(changes, Patched) else changes
         ignored = [path for path, text in files.items() if own_tests.belongs_to_tests(project, path, text)]
         files = {path: text for path, text in files.items() if path not in ignored}
+        if project.commit is not None:
+            files = {path: inline_tests.removed(path, text) for path, text in files.items()}
         if forged := forgery.forges(project, problem.prompt, files, expected):
             return builder.build(Outcome.BAD_EDIT, compiled=False, detail=forged, errors=forged)
 
-        run = self._run(problem, files, patched)
+        run = self.run_tests(problem, files, patched)
         if reference is None and has_variants(expected, run.tests):
             expected = self._untouched(problem).expected
         verdict = _verdict(run, project, expected, self._limits(problem), builder)
@@ -149,7 +156,7 @@ class ProjectVerifier:
     def _check_names_are_stable(self, problem: Problem, key: str, expected: Sequence[ExpectedTest]) -> None:
         with self._locks[key]:
             if key not in self._repeated:
-                again = self._run(problem, project_of(problem).reference)
+                again = self.run_reference(problem)
                 missing = _missing(expected, again.tests)
                 self._repeated.add(key)
                 if missing and (name := missing[0].name):
@@ -163,10 +170,14 @@ class ProjectVerifier:
         """The packages of a problem, followed by its setup. Which setup that is depends on the packages' versions."""
         project = problem.project
         packages = packages_of(project)
+        versions = self._versions.get(problem.language, {})
+        if project is not None and project.commit is not None:
+            if (recipe := setup_project(project.commit)) is None:
+                return []
+            return [setup_of(recipe, problem.language, (), versions, partial(self.commits.run, project, ()))]
         if project is None or project.dependencies.setup is None:
             return packages
         run = partial(self._execute, dependencies=packages)
-        versions = self._versions.get(problem.language, {})
         return [*packages, setup_of(project, problem.language, packages, versions, run)]
 
     def in_order_of_preparing(self, problems: Iterable[Problem]) -> Iterator[Dependency]:
@@ -203,6 +214,8 @@ class ProjectVerifier:
         Raises:
             JudgeError: the reference solution does not pass.
         """
+        if project_of(problem).commit is not None:
+            trusts_cache = False  # the user may have changed the installed packages, and the key does not show that
         with self._locks[key]:
             if key not in self._of_reference:
                 if trusts_cache and speedups_enabled():
@@ -221,8 +234,9 @@ class ProjectVerifier:
     def _try_reference(self, problem: Problem) -> _Baseline | str:
         """Run the tests with the reference solution. Returns the result, or why it can't serve as a baseline."""
         project = project_of(problem)
-        run = self._run(problem, project.reference)
-        tests = own_tests.without_reference_tests(project, run.tests)
+        run = self.run_reference(problem)
+        # The tests that a commit adds to its source files are put into every answer.
+        tests = run.tests if project.commit else own_tests.without_reference_tests(project, run.tests)
         expected = expected_from(project.expected_tests, tests)
         builder = VerdictBuilder(Sample(problem.id, 0, ""))
         verdict = _verdict(run, project, expected, self._limits(problem), builder)
@@ -239,6 +253,8 @@ class ProjectVerifier:
             cause = f"exit status {run.execution.exit_code}"
         elif tests and all(test.status is Status.SKIPPED for test in tests):
             cause = "every test is reported as skipped"
+        elif project.commit is not None:
+            cause += "; install the project's dependencies, and repeat its data from-repo command on this machine"
         elif cause.endswith(" is missing") and problem.language is Language.PYTHON and self._context.python is None:
             cause += "; name an environment that has it with --python"
         return shorten(f"the project's own reference fails here: {cause}\n{verdict.detail or run.output}")
@@ -247,19 +263,36 @@ class ProjectVerifier:
         with self._locks[problem.hash]:
             if problem.hash not in self._of_untouched:
                 project = project_of(problem)
-                run = self._run(problem, {})
+                run = self.run_tests(problem, {})
                 expected = expected_from(project.expected_tests, run.tests)
                 is_whole = len(run.tests) >= len(expected)
                 faults = frozenset(_signs_of_a_fault(run, project, expected, is_whole=is_whole))
                 self._of_untouched[problem.hash] = _Baseline(expected, forgery.has_summary(run), faults)
         return self._of_untouched[problem.hash]
 
-    def _run(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None = None) -> TestRun:
+    def run_reference(self, problem: Problem, replaced: Mapping[str, str] | None = None) -> TestRun:
+        """Run the tests with the reference solution, in which the files `replaced` have other texts."""
         project = project_of(problem)
+        files = {**project.reference, **(replaced or {})}
+        if project.commit is None:
+            return self.run_tests(problem, files)
+        return self.run_tests(
+            problem, files, Patched(files, frozenset(project.commit.deleted), project.tree.executable)
+        )
+
+    def run_tests(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None = None) -> TestRun:
+        """Build and test the project with these files changed. `patched` says which are deleted or executable."""
+        project, dependencies = project_of(problem), self.dependencies(problem)
+        inline = {} if project.commit is None else inline_tests.restored(project, changed)
         if patched is not None:
             project, changed = patched.archived(project, changed)
-        command = project_command(project, changed, self._limits(problem), (), {})
-        return TestRun.of(self._execute(command, self.dependencies(problem)))
+            inline = {path: text for path, text in inline.items() if path not in patched.deleted}
+        if project.commit is not None:
+            linked = replace(project, build=self.commits.of(project_of(problem), dependencies).linking)
+            command = project_command(linked, {**changed, **inline}, self._limits(problem), (), {})
+            return TestRun.of(self.commits.run(project_of(problem), dependencies, command))
+        command = project_command(_with_node_modules(project), changed, self._limits(problem), (), {})
+        return TestRun.of(self._execute(command, dependencies))
 
     def _execute(self, command: Command, dependencies: Sequence[Dependency]) -> Execution:
         """Run a command that sees all tools, and these dependencies."""
@@ -282,6 +315,14 @@ class ProjectVerifier:
             tmp_mb=_TMP_MB + tree_mb,
             address_space=False,
         )
+
+
+def _with_node_modules(project: Project) -> Project:
+    """The project with a build that first links its npm packages, unless its own commands find them."""
+    linking = link_npm_packages(project)
+    if not linking or "NODE_PATH" in f"{project.build} {project.test}":
+        return project
+    return replace(project, build=f"{linking}\n{project.build or ''}")
 
 
 def _notes_on_edits(project: Project, files: Mapping[str, str], ignored: Sequence[str]) -> Iterator[str]:

@@ -43,8 +43,7 @@ class Checkout:
         Raises:
             ToolchainError: the environment has no pytest.
         """
-        if "pytest" not in (python.packages or ()):
-            raise ToolchainError(f"pytest is not installed for the project; run: {_installer(python)} pytest")
+        require_pytest(python)
         self.context, self.tree, self.roots = context, tree, tuple(roots)
         self.python = python
         self.originals = Originals(python, tree, roots, folders)
@@ -63,7 +62,7 @@ class Checkout:
     def command(self, job: str, limits: ResourceLimits, project: Project | None = None, **payload: object) -> Command:
         """The command for a job on the whole tree, or on the `project` of a problem."""
         files = tree_archive(self.tree) if project is None else archive(project, {})
-        mounts = self.originals.mounts(None if project is None else project.editable[0])
+        mounts = self.originals.mounts(() if project is None else project.editable)
         return Command(
             argv=(str(self.python.executable), "-s", "-c", START, "repository", job, PAYLOAD_FD, RESULT_FD),
             limits=limits,
@@ -74,6 +73,12 @@ class Checkout:
             hidden=mounts.hidden,
             env={**self.python.env, "PYTHONDONTWRITEBYTECODE": "1"},
         )
+
+
+def require_pytest(python: Interpreter) -> None:
+    """Raise `ToolchainError` if a project's environment has no pytest."""
+    if "pytest" not in (python.packages or ()):
+        raise ToolchainError(f"pytest is not installed for the project; run: {_installer(python)} pytest")
 
 
 def _installer(python: Interpreter) -> str:

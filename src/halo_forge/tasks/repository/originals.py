@@ -66,14 +66,21 @@ class Originals:
         self._covered = [below for path in (SYSTEM, *self._shown) for below in hidden_below(path)]
         self._by_name = self._search({module.name for module in modules})
 
-    def mounts(self, path: str | None = None) -> Mounts:
-        """The mounts that show the environment, but hide the project and other copies of its file `path`."""
-        copies = set(self._copies)
-        if path is not None:
+    def mounts(self, paths: Iterable[str] = (), *, shown: Sequence[Path] = (), secret: Iterable[Path] = ()) -> Mounts:
+        """The mounts that show the environment, but hide the project and other copies of its files `paths`.
+
+        Args:
+            shown: further directories to show.
+            secret: further paths to hide, as far as they are visible.
+        """
+        copies = {*self._copies, *secret}
+        for path in paths:
             named = self._by_name.get(PurePosixPath(path).name, ())
             copies.update(*(_with_bytecode(file) for file in named if _is_copy(file, self._tree.files[path])))
-        hidden = {part for copy in copies for part in self._visible_parts(Path(os.path.realpath(copy)))}
-        return Mounts(self._read_only, tuple(sorted(one for one in hidden if hidden.isdisjoint(one.parents))))
+        visible = [*self._shown, *shown]
+        hidden = {part for copy in copies for part in self._visible_parts(Path(os.path.realpath(copy)), visible)}
+        outermost = sorted(one for one in hidden if hidden.isdisjoint(one.parents))
+        return Mounts(tuple(dict.fromkeys((*self._read_only, *shown))), tuple(outermost))
 
     def _search(self, names: set[str]) -> dict[str, list[Path]]:
         """The visible files with these names. Version histories and problem sets that it finds are noted as copies."""
@@ -91,15 +98,15 @@ class Originals:
                 directories[:] = [one for one in directories if not one.startswith(skipped) and one != "__pycache__"]
         return found
 
-    def _visible_parts(self, path: Path) -> Iterator[Path]:
-        """The paths to hide so that `path` can't be read. A Python environment inside `path` stays visible."""
-        needed = {*self._shown, self._prefix, *(self._prefix / name for name in _ENVIRONMENT_PARTS)}
-        above = [one for one in (*self._shown, SYSTEM, *self._covered) if path.is_relative_to(one)]
-        is_visible = max(above, key=lambda one: len(one.parts), default=None) in (*self._shown, SYSTEM)
+    def _visible_parts(self, path: Path, shown: Sequence[Path]) -> Iterator[Path]:
+        """The paths to hide so that `path` can't be read. An environment or a `shown` directory in it stays visible."""
+        needed = {*shown, self._prefix, *(self._prefix / name for name in _ENVIRONMENT_PARTS)}
+        above = [one for one in (*shown, SYSTEM, *self._covered) if path.is_relative_to(one)]
+        is_visible = max(above, key=lambda one: len(one.parts), default=None) in (*shown, SYSTEM)
         if any(path in one.parents for one in needed):
             for child in path.iterdir():
                 if child not in needed and not child.is_symlink():
-                    yield from self._visible_parts(child)
+                    yield from self._visible_parts(child, shown)
         elif is_visible and path not in needed and path.exists():
             yield path
 

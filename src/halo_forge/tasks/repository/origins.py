@@ -7,8 +7,8 @@ sandbox.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
-from dataclasses import asdict, dataclass
+from collections.abc import Iterable, Iterator
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from halo_forge._util.cache import cache_path
@@ -26,6 +26,26 @@ class Origin:
     folders: list[str]
 
 
+@dataclass(frozen=True, slots=True)
+class CommitOrigin:
+    """Where the tasks that were made from a repository's commits find their dependencies on this machine.
+
+    Attributes:
+        python: the Python environment; ``None`` if the tests need none.
+        folders: the directories that have the answers: the repository first, and then the sets.
+        installed: for each package manager, the directories with its installed packages.
+        own_names: for each package manager, the names of the repository's own packages.
+        setup, setup_files: a command that compiles the dependencies into ``$PREBUILT``, and the files that it reads.
+    """
+
+    python: str | None
+    folders: list[str]
+    installed: dict[str, list[str]]
+    own_names: dict[str, list[str]]
+    setup: str
+    setup_files: dict[str, str]
+
+
 def remember(tree: Tree, python: Path, folders: Iterable[Path]) -> None:
     """Store the origin of a project's tree in the cache. Folders that were stored for it before are kept.
 
@@ -34,14 +54,28 @@ def remember(tree: Tree, python: Path, folders: Iterable[Path]) -> None:
     """
     earlier = origin_of(tree)
     origin = Origin(str(python), sorted({*map(str, folders), *(earlier.folders if earlier else ())}))
-    _file(tree).parent.mkdir(parents=True, exist_ok=True)
-    atomic_write(_file(tree), [json.dumps(asdict(origin)).encode()])
+    _store(tree.digest, origin)
+
+
+def remember_commits(key: str, origin: CommitOrigin) -> None:
+    """Like `remember`, for the tasks whose `Commit.origin` is `key`."""
+    earlier = commit_origin(key)
+    folders = dict.fromkeys([*origin.folders, *(earlier.folders if earlier else ())])
+    _store(("commits", key), replace(origin, folders=list(folders)))
 
 
 def origin_of(tree: Tree) -> Origin | None:
     """The origin that `remember` stored for a project's tree; ``None`` if there is none."""
     try:
-        return Origin(**json.loads(_file(tree).read_bytes()))
+        return Origin(**json.loads(_file(tree.digest).read_bytes()))
+    except (OSError, ValueError, TypeError):
+        return None
+
+
+def commit_origin(key: str) -> CommitOrigin | None:
+    """The origin that `remember_commits` stored; ``None`` if there is none."""
+    try:
+        return CommitOrigin(**json.loads(_file(("commits", key)).read_bytes()))
     except (OSError, ValueError, TypeError):
         return None
 
@@ -52,11 +86,10 @@ def environment_of(problems: Iterable[Problem]) -> str | None:
     Raises:
         ToolchainError: the environment is unknown or no longer exists, or the problems have different ones.
     """
-    projects = {p.project.tree.digest: (p.id, p.project.tree) for p in problems if p.project and p.blank}
     found = set()
     advice = "add --python ENV, an environment with pytest and the project's dependencies"
-    for name, tree in projects.values():
-        if (origin := origin_of(tree)) is None:
+    for name, origin in _origins_with_python(problems):
+        if origin is None or origin.python is None:
             raise ToolchainError(
                 f"problem {quote(name)} is from a repository, and was not made on this machine; {advice}"
             )
@@ -68,5 +101,25 @@ def environment_of(problems: Iterable[Problem]) -> str | None:
     return found.pop() if found else None
 
 
-def _file(tree: Tree) -> Path:
-    return cache_path("repositories", tree.digest).with_suffix(".json")
+def _origins_with_python(problems: Iterable[Problem]) -> Iterator[tuple[str, Origin | CommitOrigin | None]]:
+    """The id of one problem of each repository whose tests need a Python environment, with that repository's origin."""
+    trees: dict[str, tuple[str, Tree]] = {}
+    commits: dict[str, str] = {}
+    for problem in problems:
+        if (project := problem.project) is None:
+            continue
+        if problem.blank is not None:
+            trees[project.tree.digest] = (problem.id, project.tree)
+        elif project.commit is not None and project.commit.roots:
+            commits[project.commit.origin] = problem.id
+    yield from ((name, origin_of(tree)) for name, tree in trees.values())
+    yield from ((name, commit_origin(key)) for key, name in commits.items())
+
+
+def _store(key: object, origin: Origin | CommitOrigin) -> None:
+    _file(key).parent.mkdir(parents=True, exist_ok=True)
+    atomic_write(_file(key), [json.dumps(asdict(origin)).encode()])
+
+
+def _file(key: object) -> Path:
+    return cache_path("repositories", key).with_suffix(".json")

@@ -38,7 +38,7 @@ class RepositoryTask:
     def open(self, problem: Problem, path: str) -> Workspace:
         project, _ = parts_of(problem)
         checkout = self._verifier.checkout(problem)
-        mounts = checkout.originals.mounts(project.editable[0])
+        mounts = checkout.originals.mounts(project.editable)
         env = {
             **checkout.python.env,
             "PATH": f"{checkout.python.executable.parent}:{PATH}",

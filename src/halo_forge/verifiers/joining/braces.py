@@ -65,6 +65,10 @@ class Lexer:
 
         return self._token.sub(mask, text)
 
+    def literals(self, text: str) -> Iterator[re.Match[str]]:
+        """All comments and strings."""
+        return (token for token in self._token.finditer(text) if not token["brace"])
+
     def braces(self, text: str) -> Iterator[Brace]:
         """All braces outside comments and strings."""
         depth = 0
@@ -116,6 +120,8 @@ class Lexer:
 _RAW_STRING = r'\bR"([^()\\\s]{0,16})\(.*?(?:\)\1"|\Z)'
 C_FAMILY = Lexer(_COMMENT, _RAW_STRING, _STRING, _NUMBER, _CHARACTER, type_before_name=True, class_end="};")
 RUST = Lexer(_COMMENT, r'\bb?r(#*)".*?(?:"\1|\Z)', _STRING, r"'(?:[^'\\\n]|\\[^\n]{1,9}?)'")
+# For code that is known to compile. In an answer, a quote that is never closed would hide all the rest.
+VALID_RUST = Lexer(_COMMENT, r'\bb?r(#*)".*?"\1', r'"(?:[^"\\]|\\.)*+"', r"'(?:[^'\\\n]|\\[^\n]{1,9}?)'")
 GO = Lexer(_COMMENT, r"`[^`]*(?:`|\Z)", _STRING, _CHARACTER, newline_ends=True)
 JAVA = Lexer(_COMMENT, r'"""(?:[^\\]|\\.)*?(?:"""|\Z)', _STRING, _CHARACTER, type_before_name=True)
 CSHARP = Lexer(_COMMENT, r'\$?@\$?"(?:[^"]|"")*(?:"|\Z)', _STRING, _CHARACTER, type_before_name=True)

@@ -1,0 +1,98 @@
+"""Divides a commit into its change to the source, which an agent has to make, and its change to the tests."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+
+from halo_forge.languages import NAMES, Language
+from halo_forge.problems.projects.commits import differing
+from halo_forge.project import Tree, comes_with_tests, is_test_file
+from halo_forge.tasks.project import inline_tests
+
+_NO_SOURCE = re.compile(r"(?:^|/)\.|^docs?/|\.(?:md|mdx|rst|adoc)$|(?:^|/)[A-Z-]+(?:\.txt)?$")
+_EXTENSIONS = NAMES | {"cjs": Language.JAVASCRIPT, "mts": Language.TYPESCRIPT, "cts": Language.TYPESCRIPT}
+
+
+@dataclass(frozen=True, slots=True)
+class Edit:
+    """The text of a file, or of a part of it, before and after a commit. It is empty where the file is missing."""
+
+    path: str
+    before: str
+    after: str
+
+    def added_lines(self) -> list[str]:
+        """The lines that are new. A line that is only moved or indented is not."""
+        old = {line.strip() for line in self.before.split("\n")}
+        return [line for line in self.after.split("\n") if line.strip() not in old]
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """A commit, as three trees and as edits.
+
+    Attributes:
+        tested: the source of `before` with the files of `after` that come with the tests.
+        source: the edits to everything but tests, their configuration and documentation.
+        tests: the edits to test files, and to the tests inside source files.
+    """
+
+    before: Tree
+    tested: Tree
+    after: Tree
+    source: tuple[Edit, ...]
+    tests: tuple[Edit, ...]
+
+    @classmethod
+    def of(cls, before: Tree, committed: Tree, paths: Sequence[str]) -> Change:
+        """The change that takes the files `paths` from the tree `committed`."""
+        tested = _with_files(before, committed, filter(comes_with_tests, paths))
+        after = _with_files(before, committed, paths)
+        source, tests = [], []
+        for path in differing(before, after):
+            old, new = text_of(before, path), text_of(after, path)
+            if is_test_file(path):
+                tests.append(Edit(path, old, new))
+            elif is_source(path):
+                old_source, old_tests = inline_tests.split(path, old)
+                new_source, new_tests = inline_tests.split(path, new)
+                source.append(Edit(path, old_source, new_source))
+                tests.append(Edit(path, old_tests, new_tests))
+        return cls(
+            before,
+            tested,
+            after,
+            source=tuple(edit for edit in source if edit.before.strip() != edit.after.strip()),
+            tests=tuple(edit for edit in tests if edit.after not in ("", edit.before)),
+        )
+
+
+def is_source(path: str) -> bool:
+    """Whether a change to this file may change what the project does."""
+    return not comes_with_tests(path) and _NO_SOURCE.search(path) is None
+
+
+def may_have_tests(path: str) -> bool:
+    """Whether this is a test file, or a source file of a language that keeps tests in those."""
+    return is_test_file(path) or path.endswith(".rs")
+
+
+def language_of(path: str) -> Language | None:
+    """The language of a file, by its extension."""
+    return _EXTENSIONS.get(PurePosixPath(path).suffix.removeprefix("."))
+
+
+def text_of(tree: Tree, path: str) -> str:
+    """The text of a file; empty if the tree lacks it."""
+    return tree.files.get(path, b"").decode(errors="surrogateescape")
+
+
+def _with_files(tree: Tree, other: Tree, paths: Iterable[str]) -> Tree:
+    """`tree` with these files as `other` has them, or without them if it has none."""
+    taken = set(paths)
+    files = {path: content for path, content in tree.files.items() if path not in taken}
+    files |= {path: other.files[path] for path in sorted(taken & other.files.keys())}
+    return Tree(files, (tree.executable - taken) | (other.executable & taken))

@@ -1,0 +1,94 @@
+"""Reads the key ``repo_commit``, which ``data from-repo --commits`` writes: a commit that an agent has to make again.
+
+The record names three stored trees. What is hidden and what the reference changes follows from their differences.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Annotated
+
+from pydantic import BaseModel, ConfigDict, Field
+
+from halo_forge.dependencies.installed import ECOSYSTEMS
+from halo_forge.errors import quote
+from halo_forge.problems.fields import Text
+from halo_forge.problems.projects.objects import Objects
+from halo_forge.project import Commit, Project, Tree, is_inside
+from halo_forge.types import Problem, SampleForm
+
+_NEW_LEVELS = 4  # of directories that an answer may create below the deepest one
+
+
+class CommitRecord(BaseModel):
+    """A commit and its tests (docs/reference/commits.md). `before`, `tested`, `after` and `patch` name objects."""
+
+    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
+
+    repository: Text
+    commit: Text
+    order: int
+    date: Text
+    origin: Text
+    before: Text
+    tested: Text
+    after: Text
+    patch: Text
+    test: Text
+    ecosystems: list[Text]
+    roots: list[Text]
+    tests_to_fix: Annotated[list[str], Field(min_length=1)]
+    tests_to_keep: list[str]
+    dropped_tests: dict[str, list[str]]
+
+
+def with_commit(problem: Problem, fields: CommitRecord, objects: Objects) -> Problem:
+    """The problem with the project of a commit, and with the commit's patch as its solution.
+
+    Raises:
+        ValueError: the record is invalid, or an object is missing; the message says what to do.
+    """
+    if unknown := sorted(set(fields.ecosystems) - ECOSYSTEMS.keys()):
+        raise ValueError(f"{quote(unknown[0])} in 'repo_commit.ecosystems' is not one of: {', '.join(ECOSYSTEMS)}")
+    if not all(root == "." or is_inside(root) for root in fields.roots):
+        raise ValueError("'repo_commit.roots' has a path that is not inside the tree; write one like src")
+    before, tested, after = map(objects.tree, (fields.before, fields.tested, fields.after))
+    commit = Commit(fields.origin, tuple(fields.ecosystems), tuple(fields.roots))
+    project = commit_project(before, tested, after, fields.test, commit)
+    return replace(
+        problem,
+        project=replace(project, expected_tests=(*fields.tests_to_fix, *fields.tests_to_keep)),
+        solution=objects.read(fields.patch).decode(errors="surrogateescape"),
+        solution_form=SampleForm.PATCH,
+        metadata={
+            "commit": fields.commit,
+            "commit_order": fields.order,
+            "date": fields.date,
+            "repository": fields.repository,
+        },
+    )
+
+
+def commit_project(before: Tree, tested: Tree, after: Tree, test: str, commit: Commit) -> Project:
+    """The project of a commit, without expected tests. `tested` has the source of `before` and the tests of `after`."""
+    hidden = differing(before, tested)
+    earlier = {path: before.files[path] for path in hidden if path in before.files}
+    changed = differing(tested, after)
+    depth = max(path.count("/") for path in after.files) + 1 + _NEW_LEVELS
+    return Project(
+        tree=tested,
+        editable=tuple("/".join("*" * names) for names in range(1, depth + 1)),
+        test=test,
+        reference={path: after.files.get(path, b"").decode(errors="surrogateescape") for path in changed},
+        hidden=tuple(hidden),
+        commit=replace(
+            commit,
+            earlier_tests=Tree(earlier, before.executable.intersection(earlier)),
+            deleted=tuple(path for path in changed if path not in after.files),
+        ),
+    )
+
+
+def differing(one: Tree, other: Tree) -> list[str]:
+    """The paths of the files that only one of the trees has, or that have another content in each."""
+    return sorted(path for path in {*one.files, *other.files} if one.files.get(path) != other.files.get(path))

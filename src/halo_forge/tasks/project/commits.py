@@ -1,0 +1,107 @@
+"""Shows the user's installed dependencies to the commands of a project that was made from a commit.
+
+The judge and an agent's workspace get the same view: the packages read-only, and no copy of the project. Where the
+packages are is known only from the user's cache, so that a set cannot choose which directories become visible.
+"""
+
+from __future__ import annotations
+
+import functools
+import threading
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from halo_forge.dependencies import installed
+from halo_forge.dependencies.store import Dependency
+from halo_forge.errors import JudgeError, ToolchainError
+from halo_forge.project import Commit, Dependencies, Project, Tree
+from halo_forge.sandbox.base import WORKDIR, Command, Tier
+from halo_forge.tasks.repository.originals import Originals
+from halo_forge.tasks.repository.origins import CommitOrigin, commit_origin
+from halo_forge.tasks.workspaces import Surroundings, with_tools
+from halo_forge.types import Execution
+from halo_forge.verifiers.base import JudgeContext
+from halo_forge.verifiers.python.interpreter import Interpreter, find_interpreter
+from halo_forge.verifiers.registry import all_tools
+
+_UNKNOWN_ORIGIN = CommitOrigin(None, [], {}, {}, "", {})
+
+
+class CommitSurroundings:
+    """Finds the surroundings of each commit's project once. Safe to use from several threads at once."""
+
+    def __init__(self, context: JudgeContext) -> None:
+        self._context = context
+        self._interpreter = functools.cache(find_interpreter)
+        self._installed = functools.cache(installed.installed_packages)
+        self._found: dict[object, Surroundings] = {}
+        self._lock = threading.Lock()
+
+    def of(self, project: Project, dependencies: Sequence[Dependency]) -> Surroundings:
+        """What the commands of a project get, with the build caches `dependencies`."""
+        key = (project.tree.digest, tuple(project.reference), _commit(project).origin, tuple(dependencies))
+        with self._lock:
+            if key not in self._found:
+                self._found[key] = self._find(project, dependencies)
+            return self._found[key]
+
+    def for_workspace(self, project: Project, dependencies: Sequence[Dependency], path: str) -> Surroundings:
+        """The surroundings in which an agent can run the tests of its tree at `path`."""
+        surroundings = self.of(project, dependencies)
+        env = {**surroundings.env, "REPORT": f"{WORKDIR}/report"}
+        if roots := _commit(project).roots:
+            env["PYTHONPATH"] = ":".join(str(Path(path, root)) for root in roots)
+        return replace(surroundings, env=env)
+
+    def run(self, project: Project, dependencies: Sequence[Dependency], command: Command) -> Execution:
+        """Run a command in the surroundings of a project."""
+        found = self.of(project, dependencies)
+        return self._context.run(replace(command, read_only=found.read_only, hidden=found.hidden, env=found.env))
+
+    def _find(self, project: Project, dependencies: Sequence[Dependency]) -> Surroundings:
+        commit = _commit(project)
+        origin = commit_origin(commit.origin) or _UNKNOWN_ORIGIN
+        python = self._python(origin)
+        packages = [self._packages(name, origin, project.tree) for name in commit.ecosystems]
+        shown = [*all_tools().directories, *(one.directory for one in dependencies)]
+        shown += [directory for one in packages for directory in one.read_only]
+        secret = [path for one in packages for path in one.secret]
+        originals = Originals(python, project.tree, commit.roots, map(Path, origin.folders))
+        changed = [path for path in project.reference if path.endswith(".py") and path in project.tree.files]
+        mounts = originals.mounts(changed, shown=shown, secret=secret)
+
+        surroundings = with_tools(python, dependencies)
+        env = {**surroundings.env, "CI": "true"}  # or a runner would write a missing snapshot, and pass
+        if self._context.sandbox.tier is not Tier.UNSAFE:
+            env["CARGO_HOME"] = f"{WORKDIR}/.cargo"  # the same name in every sandbox, or cargo compiles all again
+        linking = installed.linking_script(line for one in packages for line in one.linking)
+        return replace(surroundings, read_only=mounts.read_only, hidden=mounts.hidden, env=env, linking=linking)
+
+    def _packages(self, ecosystem: str, origin: CommitOrigin, tree: Tree) -> installed.Packages:
+        # The project may have had another name at this commit.
+        names = {*origin.own_names.get(ecosystem, ()), *installed.ECOSYSTEMS[ecosystem].own_names(tree)}
+        repository = origin.folders[0] if origin.folders else "/"
+        return self._installed(ecosystem, repository, tuple(origin.installed.get(ecosystem, ())), frozenset(names))
+
+    def _python(self, origin: CommitOrigin) -> Interpreter:
+        if self._context.python is not None or origin.python is None:
+            return self._context.interpreter
+        try:
+            return self._interpreter(origin.python)
+        except ToolchainError as error:
+            raise JudgeError(str(error)) from error
+
+
+def setup_project(commit: Commit) -> Project | None:
+    """A project whose ``setup`` compiles the dependencies of a commit's repository; ``None`` if there are none."""
+    origin = commit_origin(commit.origin)
+    if origin is None or not origin.setup:
+        return None
+    setup = Dependencies(setup=origin.setup, setup_files=tuple(origin.setup_files))
+    return Project(Tree(), editable=(), test="", files=origin.setup_files, dependencies=setup)
+
+
+def _commit(project: Project) -> Commit:
+    assert project.commit is not None
+    return project.commit

@@ -1,0 +1,70 @@
+"""Separates Rust's unit tests from the source file in which they stand, so that a commit's tests can judge any answer.
+
+These are the top-level items marked ``#[test]`` or ``#[cfg(test)]``. Macros stay in place, because their order matters.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+
+from halo_forge.project import Project
+from halo_forge.verifiers.joining.braces import VALID_RUST
+
+_FOR_TESTS = re.compile(r"#\[(?:(?:\w+::)?test\b|cfg\((?:all\(\s*(?:[^()\]]*,\s*)?)?test\b)")
+_ATTRIBUTES = re.compile(r"(?:\s*+#\[(?:[^\[\]]|\[[^\[\]]*+\])*+\])*+")
+_INNER_ATTRIBUTES = re.compile(r"(?:\s*+#!\[[^\]]*+\])*+")
+_MARK = re.compile(r"[{}()\[\];]")
+
+
+def split(path: str, text: str) -> tuple[str, str]:
+    """A file's source without its tests, and those tests. Only a Rust file can have any."""
+    if not path.endswith(".rs"):
+        return text, ""
+    source, tests = [], []
+    position = 0
+    for start, end in _test_items(VALID_RUST.mask_literals(text)):
+        source.append(text[position:start])
+        tests.append(text[start:end])
+        position = end
+    return "".join([*source, text[position:]]), "".join(tests)
+
+
+def removed(path: str, text: str) -> str:
+    """A file without its tests."""
+    return split(path, text)[0]
+
+
+def restored(project: Project, changed: Mapping[str, str]) -> dict[str, str]:
+    """The Rust files that an answer or the reference changes, with the answer's source and the reference's tests.
+
+    A file that the reference creates gets no tests, because they belong to code that an answer need not have.
+    """
+    files = {}
+    for path in {*changed, *project.reference}:
+        if path.endswith(".rs") and (before := project.text(path)) is not None:
+            tests = split(path, project.reference.get(path, before))[1]
+            files[path] = f"{removed(path, changed.get(path, before))}\n{tests}\n"
+    return files
+
+
+def _test_items(code: str) -> Iterator[tuple[int, int]]:
+    """The start and the end of each item for tests in masked code. An item starts with the comments before it."""
+    start = depth = 0
+    for mark in _MARK.finditer(code):
+        if mark[0] != ";":
+            depth += 1 if mark[0] in "{([" else -1
+        ends_item = mark[0] == ";" or (mark[0] == "}" and not code.startswith(";", mark.end()))
+        if depth != 0 or not ends_item:
+            continue
+        start = _end_of(_INNER_ATTRIBUTES, code, start)
+        body = _end_of(_ATTRIBUTES, code, start)
+        is_macro = "macro_use" in code[start:body] or code[body : mark.end()].lstrip().startswith("macro_rules")
+        if _FOR_TESTS.search(code, start, body) and not is_macro:
+            yield start, mark.end()
+        start = mark.end()
+
+
+def _end_of(pattern: re.Pattern[str], code: str, start: int) -> int:
+    found = pattern.match(code, start)
+    return start if found is None else found.end()
