@@ -16,6 +16,7 @@ from __future__ import annotations
 import os
 import re
 import shlex
+import shutil
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -25,6 +26,7 @@ import pytest
 from markdown_it import MarkdownIt
 
 from e2e.conftest import HALO_FORGE, CommandLine
+from support.histories import commit
 from support.repositories import make_shop
 
 GUIDE = Path(__file__).parents[2] / "docs/guide"
@@ -78,6 +80,13 @@ def stand_ins(text: str, directory: Path, request: pytest.FixtureRequest) -> Non
     if HUB_MODEL in text:
         (directory / HUB_MODEL).parent.mkdir()
         (directory / HUB_MODEL).symlink_to(request.getfixturevalue("small_directory"))
+    if "pflag" in text:
+        if shutil.which("go") is None:
+            pytest.skip("needs go")
+        test = 'package a\n\nimport "testing"\n\nfunc TestN(t *testing.T) {\n\tif N != %d {\n\t\tt.Fail()\n\t}\n}\n'
+        for n in (1, 2):
+            files = {"go.mod": "module a\n", "a.go": f"package a\n\nconst N = {n}\n", "a_test.go": test % n}
+            commit(directory / "pflag", f"Set the number to {n}", files)
     if "myproject" in text:
         shop = make_shop(directory / "elsewhere")
         (directory / "myproject").symlink_to(shop.repository)

@@ -199,17 +199,20 @@ def _statement_end(code: str, start: int) -> int:
 
 def _signature_end(code: str, start: int, syntax: Syntax) -> int:
     """Where the body or the value of a definition starts."""
-    ends = {"{", "=", "=>", ";", "\n"}
+    ends = {"{", "=", ";", "\n"}
     if _ALIAS.match(code, start):
-        ends -= {"=", "=>"}  # an alias has no value to hide
+        ends.remove("=")  # an alias has no value to hide
+    if syntax is _C_FAMILY:
+        ends.add("=>")  # a body in C#
     if syntax is _PYTHON and re.match(r"(?:async|def|class)\s", code[start : start + 6]):
         ends.add(":")
     depth = angles = 0
     for mark in _SIGNATURE_MARK.finditer(code, start):
         is_default_type = mark[0] == "=" and angles > 0
-        is_function = mark[0] == "=" and syntax is _JAVASCRIPT and _FUNCTION_VALUE.match(code, mark.end())
-        if depth == 0 and mark[0] in ends and not is_default_type and not is_function:
-            return mark.start()
+        if depth == 0 and mark[0] in ends and not is_default_type:
+            if mark[0] != "=" or syntax is not _JAVASCRIPT or not _FUNCTION_VALUE.match(code, mark.end()):
+                return mark.start()
+            ends.add("=>")  # the value is a function, whose parameters belong to the signature
         depth += (mark[0] in "([{") - (mark[0] in ")]}")
         angles += (mark[0] == "<") - (mark[0] == ">") if depth == 0 else 0
     return len(code)

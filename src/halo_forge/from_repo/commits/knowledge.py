@@ -24,6 +24,7 @@ _TRAILER = re.compile(r"^(?:[\w-]+-by|Change-Id|Reviewed-on|Cc):.*\n?|^-{5,}\s*\
 _NO_DESCRIPTION = re.compile(r"^\w+(?:\([^)]*\))?!?: |https?://\S+|(?i:clos|fix|resolv)\w* #\d+", re.M)
 _FEWEST_WORDS = 3
 _CONSTRUCTORS = frozenset({"__init__", "__new__", "constructor"})
+_IMPORT_KEYWORDS = frozenset({"as", "crate", "from", "self", "type"})
 _PLACEHOLDER = re.compile(r"\\.|%(?:\(\w+\))?[-+#\d.]*[a-zA-Z]|\$?\{[^{}]*\}")
 _NO_TEXT = re.compile(r"\s*(?:/[/*]|#)")  # a comment
 _IMPORT = re.compile(r"""\s*(?:import\b|(?:[\w.]+ )?"[\w./-]+"\s*$|.*\b(?:from |require\()["']|[rR]?"{3})""")
@@ -69,10 +70,13 @@ def knowledge_of(change: Change, message: str, usage: str) -> Knowledge:
     shown: dict[str, list[Definition]] = {}
     private: set[str] = set()
     for edit in change.source:
-        for definition in _new_definitions(edit):
+        new = list(_new_definitions(edit))
+        # The members of a private type that the tests do not use would only give the implementation away.
+        internal = {definition.name for definition in new if not definition.is_public} - in_tests
+        for definition in new:
             if not definition.is_public and definition.name not in in_message:
                 private |= {definition.name} & in_new_tests
-            elif _is_used(definition, in_tests):
+            elif _is_used(definition, in_tests) and internal.isdisjoint(_owners(definition)):
                 shown.setdefault(edit.path, []).append(definition)
     private -= {definition.name for group in shown.values() for definition in group}
     prompt = _prompt(message, shown, usage)
@@ -95,12 +99,16 @@ def _new_definitions(edit: Edit) -> Iterator[Definition]:
             yield definition
 
 
+def _owners(definition: Definition) -> list[str]:
+    """The words of the line that a definition is a member of, or those of a Go method's receiver."""
+    receiver = re.match(r"func \([^)]*\)", definition.signature)
+    return WORD.findall(definition.owner if receiver is None else receiver[0])
+
+
 def _is_used(definition: Definition, words: Set[str]) -> bool:
     if definition.name in _CONSTRUCTORS:
         return not words.isdisjoint(re.findall(r"\bclass\s+(\w+)", definition.owner))
-    return definition.name in words and not (
-        definition.is_import and definition.name in ("as", "crate", "from", "self")
-    )
+    return definition.name in words and not (definition.is_import and definition.name in _IMPORT_KEYWORDS)
 
 
 def _prompt(message: str, shown: Mapping[str, list[Definition]], usage: str) -> str:

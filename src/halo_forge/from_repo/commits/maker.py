@@ -9,6 +9,7 @@ from collections.abc import Iterable, Set
 from dataclasses import dataclass
 
 from halo_forge.answers.extract import Refusal
+from halo_forge.dependencies.installed import ECOSYSTEMS
 from halo_forge.errors import Cancelled, ToolchainError, UserError, pluralise
 from halo_forge.events import Listener, Waiting
 from halo_forge.from_repo.commits.change import Change, is_source, language_of, may_have_tests
@@ -25,6 +26,7 @@ from halo_forge.problems.projects.objects import Objects
 from halo_forge.project import Commit, Project, Tree
 from halo_forge.tasks.opening import OpenJudge
 from halo_forge.tasks.project.applying import apply_patch
+from halo_forge.tasks.project.messages import missing_names
 from halo_forge.tasks.project.reports import Status
 from halo_forge.types import JSONObject, Problem
 
@@ -84,6 +86,9 @@ class TaskMaker:
         if not passed or run.execution.killed_by is not None:
             cause = why_no_test_passes(run).partition("\n")[0]
             advice = "install the dependencies so that they pass without a network, or give another command with --test"
+            own = {name for one in self.runner.ecosystems for name in ECOSYSTEMS[one].own_names(tree)}
+            if not own.isdisjoint(missing_names(run.output)):
+                advice = "the tests' tools need an installed copy of this project, which is hidden for having the fixes"
             raise UserError(f"no test of the newest commit passes in the sandbox: {cause}; {advice}")
         seconds = f"{run.execution.cpu_s:.1f} CPU seconds"
         return (

@@ -1,0 +1,109 @@
+"""What an agent is told about a commit, and what it cannot know."""
+
+from __future__ import annotations
+
+import pytest
+
+from halo_forge.from_repo.commits.change import Change
+from halo_forge.from_repo.commits.definitions import definitions
+from halo_forge.from_repo.commits.knowledge import Knowledge, knowledge_of, says_too_little
+from halo_forge.project import Tree, comes_with_tests
+
+# The source, and the signatures of its public and of its private definitions.
+SOURCES = {
+    "a.py": (
+        'class A:\n    @property\n    def f(\n        self, x: int = 1\n    ) -> str: return "BODY"\n'
+        "    def _g(self):\n        local = 1\n        self.size = 2\nLIMIT: int = 5\n",
+        ["class A", "@property def f( self, x: int = 1 ) -> str", "self.size", "LIMIT: int"],
+        ["def _g(self)"],
+    ),
+    "a.go": (
+        "type T struct {\n\tSize int\n\tn int\n}\nconst (\n\tA = 1\n)\nfunc (t *T) F() interface{} {\n\tvar x = 1\n}\n",
+        ["type T struct", "Size int", "A", "func (t *T) F() interface{}"],
+        ["n int"],
+    ),
+    "a.rs": (
+        "#[derive(Debug)]\npub enum E {\n    One(u8),\n}\nimpl E {\n    pub fn f() -> impl Iterator<Item = u8> {\n"
+        "        let x = 1;\n    }\n    fn g() {}\n}\nimpl Drop for E {\n    fn drop(&mut self) {}\n}\n",
+        [
+            "#[derive(Debug)] pub enum E",
+            "One(u8),",
+            "pub fn f() -> impl Iterator<Item = u8>",
+            "impl Drop for E",
+            "fn drop(&mut self)",
+        ],
+        ["fn g()"],
+    ),
+    "a.ts": (
+        "export const f = (a: number): number => a * 2;\nexport const N = (1 + 2);\n"
+        "export interface O {\n  map?: (a: string) => string;\n}\nclass C {\n  private g() {\n    let x;\n  }\n}\n",
+        [
+            "export const f = (a: number): number",
+            "export const N",
+            "export interface O",
+            "map?: (a: string) => string",
+            "class C",
+        ],
+        ["private g()"],
+    ),
+    "A.java": (
+        "public class A {\n  public static int f(int a) {\n    int x = 1;\n  }\n  private int n = 2;\n}\n",
+        ["public class A", "public static int f(int a)"],
+        ["private int n"],
+    ),
+}
+
+
+@pytest.mark.parametrize("path", SOURCES)
+def test_definitions_have_signatures_without_bodies_values_or_local_names(path: str) -> None:
+    text, public, private = SOURCES[path]
+    found = [(" ".join(one.signature.split()), one.is_public) for one in definitions(path, text)]
+    assert [signature for signature, is_public in found if is_public] == public
+    assert [signature for signature, is_public in found if not is_public] == private
+
+
+def knowledge(before: dict[str, str], changed: dict[str, str], message: str = "Improve the thing") -> Knowledge:
+    old, new = (Tree({path: text.encode() for path, text in files.items()}) for files in (before, before | changed))
+    return knowledge_of(Change.of(old, new, list(changed)), message, "run")
+
+
+def test_only_the_new_names_that_the_tests_use_are_shown() -> None:
+    old = "func Old() {}\n"
+    new = old + "func Used() {}\nfunc Unused() {}\ntype oops struct{}\nfunc (e *oops) Error() string {}\n"
+    found = knowledge({"a.go": old}, {"a.go": new, "a_test.go": "Old(); Used().Error()"}, "Return an Error")
+    assert "a.go\n```go\nfunc Used()\n```" in found.prompt
+    assert found.unknown == ()
+
+
+def test_a_private_function_with_a_new_signature_is_renamed_everywhere_unless_the_message_names_it() -> None:
+    before = {"a.go": "func cut(a int) {}\n", "b.go": "func F() { cut(1) }\n"}
+    changed = {"a.go": "func cut(a ...int) {}\n", "a_test.go": "cut(1, 2)"}
+    found = knowledge(before, changed)
+    assert (found.unknown, sorted(found.variant)) == (("cut",), ["a.go", "b.go"])
+    named = knowledge(before, changed, "Let cut take several numbers")
+    assert (named.unknown, "func cut(a ...int)" in named.prompt) == ((), True)
+
+
+@pytest.mark.parametrize(
+    ("message", "readme", "unknown"),
+    [("Refuse it", "", ("is far too wide",)), ("Say 'Is far too wide'", "", ()), ("Refuse it", "is far too wide", ())],
+)
+def test_a_text_is_unknown_unless_the_message_or_the_tree_has_it(
+    message: str, readme: str, unknown: tuple[str, ...]
+) -> None:
+    changed = {"a.py": 'fail(f"{n} is far too wide for %s")\n', "test_a.py": 'check("3 is far too wide")\n'}
+    found = knowledge({"a.py": "fail(n)\n", "README.md": readme}, changed, message)
+    assert found.unknown == unknown
+    assert found.variant == ({"a.py": 'fail(f"{n} vf sne gbb jvqr for %s")\n'} if unknown else {})
+
+
+def test_a_message_needs_three_words_besides_its_prefix_and_its_links() -> None:
+    assert says_too_little("fix(core)!: typo\n\nCloses #12 https://example.org/a/b/c")
+    assert not says_too_little("fix: allow hex input")
+    assert not says_too_little("空のリストを受け付ける")
+
+
+def test_tests_their_configuration_and_manifests_come_with_the_tests() -> None:
+    supplied = ["a/testdata/x.json", "src/a.spec.tsx", "conftest.py", "go.sum", "vitest.config.ts", "node_modules/a"]
+    assert all(map(comes_with_tests, supplied))
+    assert not any(map(comes_with_tests, ["src/contest.py", "latest.go", "testing/helpers.py", "src/Attest.java"]))
