@@ -176,6 +176,7 @@ def steady(made: Made, tmp_path: Path) -> Path:
     return tmp_path / "steady"
 
 
+@pytest.mark.parametrize("sandbox", ["strict", pytest.param("confined", marks=pytest.mark.nightly)])
 def test_an_agent_runs_the_old_tests_finds_no_answer_and_passes_with_its_own(
     made: Made, steady: Path, tmp_path: Path, sandbox: str
 ) -> None:
@@ -288,6 +289,7 @@ def test_go_takes_modules_from_the_cache_without_the_projects_own(halo: CommandL
 
 @pytest.mark.nightly
 @needs("cargo")
+@pytest.mark.parametrize("sandbox", ["strict", "confined"])
 def test_rusts_unit_tests_judge_an_answer_and_cargos_token_is_hidden(
     halo: CommandLine, tmp_path: Path, sandbox: str
 ) -> None:

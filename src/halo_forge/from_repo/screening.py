@@ -49,6 +49,7 @@ class Reason(StrEnum):
     NO_TESTS = "adds or changes no test"
     TOO_LARGE = "is too large"
     SHORT_MESSAGE = "its message says too little"
+    CHORE = "is marked as a chore or a refactoring"
     NO_PATCH = "its patch does not apply"
     TESTS_DO_NOT_RUN = "no test passes after it"
     NO_TEST_FAILS = "no test goes from failing to passing"

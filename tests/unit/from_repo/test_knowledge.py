@@ -6,7 +6,7 @@ import pytest
 
 from halo_forge.from_repo.commits.change import Change
 from halo_forge.from_repo.commits.definitions import definitions
-from halo_forge.from_repo.commits.knowledge import Knowledge, knowledge_of, says_too_little
+from halo_forge.from_repo.commits.knowledge import Knowledge, denies_a_change, knowledge_of, says_too_little
 from halo_forge.project import Tree, comes_with_tests
 
 # The source, and the signatures of its public and of its private definitions.
@@ -101,6 +101,11 @@ def test_a_message_needs_three_words_besides_its_prefix_and_its_links() -> None:
     assert says_too_little("fix(core)!: typo\n\nCloses #12 https://example.org/a/b/c")
     assert not says_too_little("fix: allow hex input")
     assert not says_too_little("空のリストを受け付ける")
+
+
+def test_a_refactoring_denies_a_change_unless_it_is_marked_as_breaking() -> None:
+    assert denies_a_change("refactor(parser): merge two functions")
+    assert not denies_a_change("refactor!: return a list, and no chore: more")
 
 
 def test_tests_their_configuration_and_manifests_come_with_the_tests() -> None:

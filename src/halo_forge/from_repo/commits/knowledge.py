@@ -23,6 +23,7 @@ from halo_forge.tasks.project import inline_tests
 _TRAILER = re.compile(r"^(?:[\w-]+-by|Change-Id|Reviewed-on|Cc):.*\n?|^-{5,}\s*\Z", re.I | re.M)
 _NO_DESCRIPTION = re.compile(r"^\w+(?:\([^)]*\))?!?: |https?://\S+|(?i:clos|fix|resolv)\w* #\d+", re.M)
 _FEWEST_WORDS = 3
+_NO_NEW_BEHAVIOUR = re.compile(r"(?:build|chore|ci|docs|perf|refactor|style|test)(?:\([^)]*\))?: ", re.I)
 _CONSTRUCTORS = frozenset({"__init__", "__new__", "constructor"})
 _IMPORT_KEYWORDS = frozenset({"as", "crate", "from", "self", "type"})
 _PLACEHOLDER = re.compile(r"\\.|%(?:\(\w+\))?[-+#\d.]*[a-zA-Z]|\$?\{[^{}]*\}")
@@ -58,6 +59,11 @@ def says_too_little(message: str) -> bool:
     described = _NO_DESCRIPTION.sub("", message)
     ideographs = re.findall(r"[\u3040-\u9fff]", described)  # such scripts have no spaces between their words
     return len(WORD.findall(described)) + len(ideographs) // 2 < _FEWEST_WORDS
+
+
+def denies_a_change(message: str) -> bool:
+    """Whether a message's prefix says that the behaviour stays the same. It then cannot explain a failing test."""
+    return _NO_NEW_BEHAVIOUR.match(message) is not None
 
 
 def knowledge_of(change: Change, message: str, usage: str) -> Knowledge:

@@ -13,7 +13,7 @@ from halo_forge.dependencies.installed import ECOSYSTEMS
 from halo_forge.errors import Cancelled, ToolchainError, UserError, pluralise
 from halo_forge.events import Listener, Waiting
 from halo_forge.from_repo.commits.change import Change, is_source, language_of, may_have_tests
-from halo_forge.from_repo.commits.knowledge import knowledge_of, says_too_little, without_trailers
+from halo_forge.from_repo.commits.knowledge import denies_a_change, knowledge_of, says_too_little, without_trailers
 from halo_forge.from_repo.commits.log import Entry, Log
 from halo_forge.from_repo.commits.runners import Runner
 from halo_forge.from_repo.commits.screening import SCREENING_LIMITS, Tests, screen, why_no_test_passes
@@ -120,6 +120,8 @@ class TaskMaker:
         message = without_trailers(self.log.message(entry))
         if says_too_little(message):
             return left_out(Reason.SHORT_MESSAGE)
+        if denies_a_change(message):
+            return left_out(Reason.CHORE)
         reference = self._project(change.before, change.tested, change.after).reference
         return Draft(entry, change, message, self.log.patch(entry, list(reference)))
 

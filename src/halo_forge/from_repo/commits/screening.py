@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Sequence, Set
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
@@ -24,6 +25,7 @@ SCREENING_LIMITS = LimitOverrides(cpu_s=900.0)
 _RUNS_AFTER, _RUNS_BEFORE = 4, 3  # a test that passes by chance after the change would fail right answers
 _TIME_FACTOR, _TIME_STEP_S = 5, 60  # a task's limit is this multiple of the reference's time, rounded up to a step
 _MAX_TIME_S = 3600
+_CAUSE = re.compile(r"error.*: |cannot find", re.I)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +88,7 @@ def why_no_test_passes(run: TestRun) -> str:
         return f"they reach the limit on {run.execution.killed_by}"
     failures = [test.message for test in run.tests if test.status is Status.FAILED]
     output = "\n".join([*failures[:1], run.output]).strip() or run.report
-    errors = (line.strip() for line in output.split("\n") if "error" in line.lower() and ": " in line)
+    errors = (line.strip() for line in output.split("\n") if _CAUSE.search(line[:500]))
     first = (
         next(errors, None) or last_line(output.encode(errors="replace")) or "the command writes no report to $REPORT"
     )
