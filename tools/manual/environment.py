@@ -48,6 +48,7 @@ OF_THE_SYSTEM = {
     "OMP_WAIT_POLICY": "If this variable is set, halo-forge does not set `GOMP_SPINCOUNT`.",
     "CC": "The C compiler that Triton needs on a GPU. halo-forge warns if no C compiler is found.",
     "LD_LIBRARY_PATH": "Passed on to the Python that runs the confined sandbox's monitor.",
+    "CARGO_HOME": "Where [tasks from commits](commits.md) find the cached crates; by default `~/.cargo`.",
     "XDG_CONFIG_HOME": "The directory in which halo-forge looks for `llama.cpp/config.ini`; by default `~/.config`.",
     "RANK": "Set by `torchrun` and `accelerate`. Only the training process with rank 0 reports and saves.",
     "LOCAL_RANK": "Set by `torchrun` and `accelerate`. Selects the GPU of a training process.",

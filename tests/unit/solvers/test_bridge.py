@@ -156,7 +156,9 @@ def test_a_full_context_is_told_in_the_words_of_the_api(served: Served, client: 
     served.outcome = ContextFull(900, 800)
     with pytest.raises((openai.BadRequestError, anthropic.BadRequestError)) as raised:
         client(served, True)
-    assert ("900 tokens > 800 maximum" if client is with_messages else "context_length_exceeded") in str(raised.value.body)
+    assert ("900 tokens > 800 maximum" if client is with_messages else "context_length_exceeded") in str(
+        raised.value.body
+    )
 
 
 def test_a_cut_reply_says_so(served: Served) -> None:

@@ -86,7 +86,7 @@ class MessagesApi:
     def _start(self, reply: Reply) -> Iterator[JSONObject]:
         if not self._has_started:
             self._has_started = True
-            empty = {"content": [], "stop_reason": None, "stop_sequence": None}
+            empty: JSONObject = {"content": [], "stop_reason": None, "stop_sequence": None}
             usage = {**_usage(reply), "output_tokens": 0}
             yield {"type": "message_start", "message": {**self._head, **empty, "usage": usage}}
 
