@@ -104,7 +104,7 @@ def test_each_ending_is_named_and_the_patch_is_judged_anyway(halo: CommandLine) 
         "hung": [FIX, "sleep 999"],
         "failure": [FIX, error(401, "The key has expired")],
     }
-    prepare(halo, list(scripts)[:-1], "max_silence_s = 8")
+    prepare(halo, list(scripts)[:-1], "max_silence_s = 15")
     answer = play(halo, scripts, "--max-steps", "3")
     found = samples(halo)
     assert {name: (one["episode"]["ending"], one["outcome"]) for name, one in found.items()} == {

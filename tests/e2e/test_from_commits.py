@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
+import re
 import shutil
 import subprocess
+import threading
 import zipfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -287,6 +294,24 @@ def test_go_takes_modules_from_the_cache_without_the_projects_own(halo: CommandL
     assert record["passed"]
 
 
+@contextmanager
+def mirror_with_a_crate(directory: Path, manifest: str) -> Iterator[str]:
+    """The address of a registry for cargo that has the crate ``one``."""
+    write(directory, {"one-1.0.0/Cargo.toml": manifest, "one-1.0.0/src/lib.rs": "pub const ONE: i32 = 1;\n"})
+    crate = Path(shutil.make_archive(str(directory / "one"), "gztar", directory, "one-1.0.0"))
+    checksum = hashlib.sha256(crate.read_bytes()).hexdigest()
+    listed = {"name": "one", "vers": "1.0.0", "deps": [], "cksum": checksum, "features": {}, "yanked": False}
+    with ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=str(directory))) as server:
+        address = f"http://127.0.0.1:{server.server_port}"
+        downloads = {"dl": f"{address}/{{crate}}.tar.gz"}
+        write(directory, {"config.json": json.dumps(downloads), "3/o/one": json.dumps(listed)})
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield address
+        finally:
+            server.shutdown()
+
+
 @pytest.mark.nightly
 @needs("cargo")
 @pytest.mark.parametrize("sandbox", ["strict", "confined"])
@@ -296,22 +321,25 @@ def test_rusts_unit_tests_judge_an_answer_and_cargos_token_is_hidden(
     repository, home = halo.directory / "project", halo.directory / "cargo"
     package = '[package]\nname = "%s"\nversion = "1.0.0"\nedition = "2021"\n'
     commit(tmp_path / "two", "Start", {"Cargo.toml": package % "two", "src/lib.rs": "pub const TWO: i32 = 2;\n"})
-    manifest = package % "calc" + f'[dependencies]\ntwo = {{ git = "file://{tmp_path}/two" }}\n'
+    manifest = package % "calc" + f'[dependencies]\none = "1"\ntwo = {{ git = "file://{tmp_path}/two" }}\n'
     code = "pub fn twice(n: i32) -> i32 {\n    %s\n}\n\n#[cfg(test)]\nmod tests {\n    #[test]\n    fn doubles() {\n"
     code += "        assert_eq!(super::twice(%s), 2 * %s);\n    }\n}\n"
     commit(repository, "Start", {"Cargo.toml": manifest, "src/lib.rs": code % ("n + 1", 1, 1)})
-    fix = code % (f"two::TWO * n // {MARK}", SECRET, SECRET)
+    fix = code % (f"one::ONE * two::TWO * n // {MARK}", SECRET, SECRET)
     name = commit(repository, "Double every number", {"src/lib.rs": fix})
     env = {"CARGO_HOME": str(home)}
-    subprocess.run(["cargo", "fetch"], cwd=repository, env=os.environ | env, check=True, capture_output=True)
+    with mirror_with_a_crate(tmp_path / "mirror", package % "one") as address:
+        settings = f'source.crates-io.replace-with = "own"\nsource.own.registry = "sparse+{address}/"\n'
+        write(home, {"config.toml": f'{settings}registry.token = "{SECRET}"\n'})
+        subprocess.run(["cargo", "fetch"], cwd=repository, env=os.environ | env, check=True, capture_output=True)
     write(home, {"credentials.toml": f'[registry]\ntoken = "{SECRET}"\n', "registry/src/any/calc-1.0.0/lib.rs": fix})
 
     problems = only_task(halo, "--sandbox", sandbox, env=env)
     own = "sed -i 's/n + 1/n * two::TWO/' src/lib.rs; cargo test --tests 2>&1"
-    outputs, record = play(problems, name, [search(home, "$PREBUILT"), own], tmp_path, sandbox=sandbox)
+    outputs, record = play(problems, name, [search(home, "$PREBUILT ~/.cargo"), own], tmp_path, sandbox=sandbox)
     assert outputs[0] == "exit status 0\n1\n"
     assert "1 passed" in outputs[1]
-    assert "Compiling two" not in outputs[1]
+    assert re.findall(r"Compiling (\w+)", outputs[1]) == ["calc"]
     assert record["passed"]
     weakens_the_test = "sed -i 's/assert_eq.*//' src/lib.rs"
     assert play(problems, name, [weakens_the_test], tmp_path, sandbox=sandbox)[1]["passed"] is False

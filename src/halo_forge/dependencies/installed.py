@@ -206,7 +206,9 @@ def _locate_cargo(repository: Path, tree: Tree) -> list[Path]:
 
 def _cargo_packages(repository: Path, homes: Sequence[Path], own_names: Set[str]) -> Packages:
     # Only these two directories are shown, because the others have tokens and installed programs.
-    shown = [Path(os.path.realpath(path)) for path in _matching(homes, ["registry", "git"])]
+    caches = [Path(os.path.realpath(path)) for path in _matching(homes, ["registry", "git"])]
+    # Each part is shown by itself, because the sandbox hides a "src" that lies directly below a shown directory.
+    shown = _matching(caches, ["index", "cache", "src", "db", "checkouts"])
     clone = f"-{'[0-9a-f]' * 16}"  # follows the last name in the address of a git dependency
     patterns = ["credentials*", "config", "config.toml", f"git/*/{glob.escape(repository.name)}{clone}"]
     of_debian = []
@@ -215,7 +217,7 @@ def _cargo_packages(repository: Path, homes: Sequence[Path], own_names: Set[str]
         patterns += [f"registry/*/*/{version}", f"git/*/{name}{clone}"]
         of_debian += _matching([Path("/usr/share/cargo/registry")], [version])
     settings = "\n".join(line for home in homes for line in _registry_settings(home))
-    linking = shlex.join(["link_cargo", settings, *map(str, shown)])
+    linking = shlex.join(["link_cargo", settings, *map(str, caches)])
     return Packages(shown, [*_matching(homes, patterns), *of_debian], [linking])
 
 

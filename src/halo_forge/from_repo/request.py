@@ -51,7 +51,7 @@ class Request:
     def required_python(self) -> str:
         """The Python environment. Raises `UserError` if there is none."""
         if self.python is None:
-            raise UserError(f"{self.typed} has no .venv; name an environment in which its tests pass with --python")
+            raise UserError(f"--python is missing; name an environment in which the tests of {self.typed} pass")
         return self.python
 
 
