@@ -37,7 +37,7 @@ class Ending(StrEnum):
     COST_LIMIT = "cost_limit"  # only with a configuration of mini-swe-agent
     FILTERED = "content_filter"  # a hosted server cut or withheld a reply
     REFUSED = "refused"  # the server kept refusing this conversation while it answered other requests
-    CRASHED = "crashed"  # an agent program ended before the model had
+    CRASHED = "crashed"  # an agent program failed before the model was done
     HUNG = "hung"  # an agent program sent no request for a long time
 
 
@@ -176,7 +176,7 @@ class Episode:
         left_out: lines for the verdict, which name the changed files that do not count, and say why.
         keeps_echo: whether the steps still have their `Step.echo`.
         tools: the tools that an agent program has offered, in the form of OpenAI's chat API; ``None`` in our own loop.
-        last_words: how an agent program ended and what it printed, if it crashed or hung.
+        last_words: how an agent program ended and what it printed, if it failed or hung.
     """
 
     format: AgentFormat

@@ -16,7 +16,7 @@ ENDING_MEANINGS = {
     Ending.COST_LIMIT.value: "it reached the cost limit",
     Ending.FILTERED.value: "the server's content filter stopped it",
     Ending.REFUSED.value: "the server kept refusing the conversation",
-    Ending.CRASHED.value: "the agent program ended before the model had",
+    Ending.CRASHED.value: "the agent program failed",
     Ending.HUNG.value: "the agent program stopped sending requests",
 }
 ASIDE_TITLES = {Aside.SIDE: "side conversation", Aside.SUMMARY: "summary"}

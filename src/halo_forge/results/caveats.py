@@ -321,7 +321,7 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
         (Ending.CONTEXT_FULL, "with a full context", "give the model a longer one, if it has one"),
         (Ending.FORMAT_ERRORS, "after repeated format errors", of_format),
         (Ending.COST_LIMIT, "at the cost limit", "raise cost_limit in the file of --agent-config"),
-        (Ending.CRASHED, "with a crash of the agent program", "'benchmark report --show ID' has its last words"),
+        (Ending.CRASHED, "with a crash of the agent program", "its last words are in the report"),
         (Ending.HUNG, "with a hung agent program", "a command of the model may never have ended"),
     ):
         count = agent.endings.get(ending.value)

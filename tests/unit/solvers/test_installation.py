@@ -48,7 +48,7 @@ def test_each_shipped_program_says_how_to_install_it_and_is_in_the_help(on_path:
         ("", "it needs a command"),
         ('command = ["a", "b"]', "as one string"),
         ('command = "a"\nshell_tol = "b"', "there is no key 'shell_tol'.*shell_tool"),
-        ('command = "a"\nenv = {A = 1}', r"Expected `str`, got `int`.*env"),
+        ('command = "a"\nenv = {A = 1}', "'A' in env has to be a string"),
         ('command = "a"\nfiles = {"/etc/passwd" = ""}', "has to be in the home directory"),
         ('command = "a"\nfiles = {"~/../workspace/a" = ""}', "has to be in the home directory"),
         ('command = "a"\nread = ["missing"]', "missing, which does not exist"),
@@ -92,7 +92,7 @@ def test_a_python_program_is_shown_with_its_environment(tmp_path: Path, on_path:
     (packages,) = (tmp_path / "env").glob("lib/*/site-packages")
     written(packages / "coder-4.5.dist-info/METADATA", "Name: coder\nVersion: 4.5\n")
     written(packages / "coder-4.5.dist-info/entry_points.txt", "[console_scripts]\ncoder = coder:main\n")
-    (on_path / "coder").symlink_to(written(tmp_path / "env/bin/coder", "#!/bin/sh\n"))
+    (on_path / "coder").symlink_to(written(tmp_path / "env/bin/coder", "#!/bin/sh\nexec python\n"))
     found = find_installation(program_in(tmp_path, 'command = "coder"'))
     assert (found.version, packages in found.read_only) == ("4.5", True)
     assert found.commands["coder"][0] == str(tmp_path / "env/bin/python")

@@ -146,6 +146,19 @@ def test_only_time_without_a_request_is_silence_and_giving_up_is_no_ending() -> 
     assert (idle.is_over(), idle.ending(EXITED)) == (True, Ending.HUNG)
 
 
+def test_a_program_need_not_wait_for_all_of_its_parallel_requests() -> None:
+    def first_is_slow(prompt: Prompt, number: int, _is_main: bool) -> Reply:
+        if number == 0:
+            referee.answer(Incoming(START))
+            endings.append(referee.ending(EXITED))
+        return DONE
+
+    endings: list[Ending] = []
+    referee = Referee(RULES, first_is_slow)
+    referee.answer(Incoming(START))
+    assert endings == [Ending.FINISHED]
+
+
 def test_a_server_gets_its_signatures_back_but_no_thinking_that_the_program_drops() -> None:
     signed = replace(LISTS, reasoning="Hm.", echo={"content_blocks": [{"type": "thinking", "signature": "s"}]})
     plain = replace(LISTS, reasoning="Hm.", echo={"reasoning_content": "Hm."})

@@ -124,9 +124,10 @@ def _prompt(message: str, shown: Mapping[str, list[Definition]], usage: str) -> 
             "The hidden tests use these new or changed declarations. Their bodies and values are left out.",
             whole_files({path: _listing(group) for path, group in shown.items()}),
         ]
+    results = ", and read their results in the file `$REPORT`" if "REPORT" in usage else ""
     parts.append(
-        f"Run the existing tests with `{usage}`. They have to keep passing, unless they contradict the message. "
-        "Hidden tests will check your change."
+        f"Run the existing tests with `{usage}`{results}. They have to keep passing, unless they contradict the "
+        "message. Hidden tests will check your change."
     )
     return "\n\n".join(parts)
 

@@ -14,7 +14,7 @@ from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.agent.loop import Workspaces
 from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN
 from halo_forge.solvers.program.definition import Keys
-from halo_forge.solvers.program.launch import Launcher, last_words
+from halo_forge.solvers.program.launch import Launcher, shortened
 from halo_forge.solvers.program.referee import Referee, Rules
 from halo_forge.types import Execution, FinishReason, JSONObject, Language, Problem
 
@@ -87,17 +87,23 @@ def _required(tool: Tool) -> JSONObject:
 
 
 def _failure(model: _ScriptedModel, keys: Keys, done: Execution) -> str:
-    printed = last_words(done.stdout.decode(errors="replace"))
+    printed = _one_line(done.stdout.decode(errors="replace"))
     how = f"exit status {done.exit_code}" if done.killed_by is None else "it had to be stopped"
     words = f"it printed: {printed}" if printed else "it printed nothing"
     if model.first is None:
+        if "No such file" in printed or "not found" in printed:
+            words += "; the sandbox shows only the programs in its key `needs` and the files in `read`"
         return f"it sent no valid request to the model ({how}); {words}"
     if model.result is not None:
-        return f"a command did not write its file; the model was told: {last_words(model.result)}"
+        return f"a command did not write its file; the model was told: {_one_line(model.result)}"
     names = [tool.name for tool in model.first.tools]
     if keys.shell_tool not in names:
         return f"it offers no tool {keys.shell_tool}; set shell_tool to one of its tools ({', '.join(names) or 'none'})"
     return f"it did not run the model's command ({how}); {words}"
+
+
+def _one_line(output: str) -> str:
+    return shortened(" ".join(output.split()))
 
 
 def context_warning(name: str, first: Incoming, context: int | None) -> str | None:

@@ -96,6 +96,11 @@ def _checked(content: Mapping[str, object], option: str) -> Keys:
     command = content.get("command")
     if not isinstance(command, str) or not command.strip():
         raise UserError(f"{option}: it needs a command, as one string for bash; write command = '…'")
+    for key in ("env", "files"):
+        table = content.get(key)
+        for name, value in table.items() if isinstance(table, dict) else ():
+            if not isinstance(value, str):
+                raise UserError(f"{option}: {quote(name)} in {key} has to be a string; put it and its value in quotes")
     try:
         keys = msgspec.convert(content, Keys)
     except msgspec.ValidationError as error:

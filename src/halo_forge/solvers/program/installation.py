@@ -125,7 +125,8 @@ def _interpreter(file: Path, program: Program) -> list[str]:
         raise ToolchainError(f"{program.option}: {quote_path(str(file))}: {error.strerror}") from None
     if not start.startswith(b"#!"):
         return []
-    if (file.parent.parent / "pyvenv.cfg").is_file():  # installers write a shell script if the path is long
+    # If the path of an environment's Python is long, installers name it on the second line of a shell script.
+    if b"python" in start and (file.parent.parent / "pyvenv.cfg").is_file():
         return [str(file.parent / "python")]
     words = os.fsdecode(start[2:].partition(b"\n")[0]).split()
     if words and Path(words[0]).name == "env":

@@ -77,8 +77,7 @@ class Launcher:
             workspace.write(f"{_FOLDER}/{relay.PROGRAMS}/{name}", File(script.encode(), executable=True))
 
 
-def last_words(output: str) -> str:
-    """What a program has printed, as one short line."""
-    words = " ".join(output.split())
-    half = _SHOWN_CHARACTERS // 2
+def shortened(output: str) -> str:
+    """The start and the end of what a program has printed."""
+    words, half = output.strip(), _SHOWN_CHARACTERS // 2
     return words if len(words) <= _SHOWN_CHARACTERS else f"{words[:half]} … {words[-half:]}"

@@ -193,10 +193,18 @@ class Referee:
     def _ending_at_exit(self, done: Execution) -> Ending | JudgeError:
         if done.killed_by is not None or done.signal is not None:
             return Ending.CRASHED
-        if any(turn.is_main and bool(turn.tools) == self.transcript.has_tools for turn in self._open):
+        if any(self._was_given_up(turn, done) for turn in self._open):
             return JudgeError("the agent program gave up while the model worked on a reply; raise its timeout")
         has_worked = done.exit_code == 0 and self._requests > 0
         return self._seen_ending() or (Ending.FINISHED if has_worked else Ending.CRASHED)
+
+    def _was_given_up(self, turn: Turn, done: Execution) -> bool:
+        """Whether the program needed the reply to a request that was open at its exit."""
+        if not turn.is_main or bool(turn.tools) != self.transcript.has_tools:
+            return False
+        # A program may ask several times at once, and be content with the first replies.
+        has_other_reply = any(step.aside is None for step in self.transcript.steps[turn.earlier_steps :])
+        return not (done.exit_code == 0 and has_other_reply)
 
 
 def _passed_on(step: Step, reply: Reply, incoming: Incoming) -> Reply:

@@ -21,7 +21,7 @@ from halo_forge.solvers.base import AgentSettings, Session
 from halo_forge.solvers.program.check import WORKSPACE, check_program, context_warning
 from halo_forge.solvers.program.definition import Program
 from halo_forge.solvers.program.installation import Installation
-from halo_forge.solvers.program.launch import Launcher, last_words
+from halo_forge.solvers.program.launch import Launcher, shortened
 from halo_forge.solvers.program.referee import Referee, Rules
 from halo_forge.solvers.program.transcript import Transcript
 from halo_forge.store.steps import StepLog
@@ -150,7 +150,8 @@ class _Player:
 
 
 def _last_words(ending: Ending, done: Execution) -> str | None:
-    if ending not in (Ending.CRASHED, Ending.HUNG):
+    has_failed = done.killed_by is None and done.exit_code != 0
+    if not has_failed and ending not in (Ending.CRASHED, Ending.HUNG):
         return None
     how = f"exit status {done.exit_code}" if done.killed_by is None else _LIMITS.get(done.killed_by)
-    return ": ".join(filter(None, (how, last_words(done.stdout.decode(errors="replace"))))) or None
+    return ": ".join(filter(None, (how, shortened(done.stdout.decode(errors="replace"))))) or None

@@ -30,12 +30,14 @@ class Turn:
     Attributes:
         messages: what the model gets.
         told: see `Step.told`.
+        earlier_steps: how many steps the episode had when the request came.
     """
 
     messages: tuple[Message, ...]
     tools: tuple[Tool, ...]
     is_main: bool
     told: str | None
+    earlier_steps: int
 
 
 class Transcript:
@@ -89,7 +91,7 @@ class Transcript:
 
         if self._first is None or (incoming.tools and not self._first.tools):
             self._start(incoming)
-            return Turn(messages, incoming.tools, True, None)
+            return Turn(messages, incoming.tools, True, None, len(self.steps))
         was_cut = not self._history <= set(known)
         is_main = (was_cut and self._mark_summaries(incoming)) or self._continues(incoming, known)
         told = _latest(incoming.messages) if known and not (is_main and was_cut) else incoming.messages
@@ -98,7 +100,7 @@ class Transcript:
             if not known or was_cut:
                 told = [message for message in told if message.content not in self._seen]
             self._seen.update(message.content for message in told)
-        return Turn(messages, incoming.tools, is_main, _text_of(told, "system", "user") or None)
+        return Turn(messages, incoming.tools, is_main, _text_of(told, "system", "user") or None, len(self.steps))
 
     def add(self, turn: Turn, reply: Reply, seconds: float) -> Step:
         """Record the reply to a request. Returns its step, whose calls have ids that are unique in the episode."""
