@@ -339,7 +339,8 @@ def test_rusts_unit_tests_judge_an_answer_and_cargos_token_is_hidden(
     outputs, record = play(problems, name, [search(home, "$PREBUILT ~/.cargo"), own], tmp_path, sandbox=sandbox)
     assert outputs[0] == "exit status 0\n1\n"
     assert "1 passed" in outputs[1]
-    assert re.findall(r"Compiling (\w+)", outputs[1]) == ["calc"]
+    if sandbox == "strict":  # the other one gives cargo's home a new path each time
+        assert re.findall(r"Compiling (\w+)", outputs[1]) == ["calc"]
     assert record["passed"]
     weakens_the_test = "sed -i 's/assert_eq.*//' src/lib.rs"
     assert play(problems, name, [weakens_the_test], tmp_path, sandbox=sandbox)[1]["passed"] is False

@@ -16,7 +16,7 @@ from halo_forge.dependencies import installed
 from halo_forge.dependencies.store import Dependency
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.project import Commit, Dependencies, Project, Tree
-from halo_forge.sandbox.base import WORKDIR, Command, Tier
+from halo_forge.sandbox.base import WORKDIR, Command
 from halo_forge.tasks.repository.originals import Originals
 from halo_forge.tasks.repository.origins import CommitOrigin, commit_origin
 from halo_forge.tasks.workspaces import Surroundings, with_tools
@@ -73,8 +73,6 @@ class CommitSurroundings:
 
         surroundings = with_tools(python, dependencies)
         env = {**surroundings.env, "CI": "true"}  # or a runner would write a missing snapshot, and pass
-        if self._context.sandbox.tier is not Tier.UNSAFE:
-            env["CARGO_HOME"] = f"{WORKDIR}/.cargo"  # the same name in every sandbox, or cargo compiles all again
         linking = installed.linking_script(line for one in packages for line in one.linking)
         return replace(surroundings, read_only=mounts.read_only, hidden=mounts.hidden, env=env, linking=linking)
 
