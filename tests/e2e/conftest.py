@@ -16,6 +16,7 @@ import pytest
 from e2e.warm import warm
 
 HALO_FORGE = Path(sys.executable).with_name("halo-forge")
+HANG_S = 400.0  # a command that takes longer hangs; the slowest needs a minute of CPU time, and the machine may be busy
 
 
 @dataclass(frozen=True)
@@ -41,7 +42,7 @@ class CommandLine:
 
     directory: Path
 
-    def __call__(self, *words: str, env: Mapping[str, str] | None = None, timeout: float = 120) -> Answer:
+    def __call__(self, *words: str, env: Mapping[str, str] | None = None, timeout: float = HANG_S) -> Answer:
         """Run a command to its end, in a new process if it has an `env` of its own, and else in a fork (`e2e.warm`)."""
         if env is None:
             command = [str(HALO_FORGE), *words]
@@ -56,7 +57,7 @@ class CommandLine:
         """What happens when a printed command is pasted into a shell."""
         done = subprocess.run(
             ["/bin/sh", "-c", line], cwd=self.directory, env=self.environment(None), capture_output=True, text=True,
-            timeout=120, check=False,
+            timeout=HANG_S, check=False,
         )  # fmt: skip
         return Answer(done.returncode, done.stdout, done.stderr)
 

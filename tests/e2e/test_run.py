@@ -15,7 +15,7 @@ from typing import Any
 import jsonschema
 import pytest
 
-from e2e.conftest import HALO_FORGE, CommandLine
+from e2e.conftest import HALO_FORGE, HANG_S, CommandLine
 from halo_forge.result import Result
 from halo_forge.sandbox import proc
 from halo_forge.verifiers.python.shipped import START_ZYGOTE
@@ -210,7 +210,7 @@ def test_a_run_that_is_nicer_already(ready: CommandLine) -> None:
     words = ["nice", "-n", "15", HALO_FORGE, *RUN, "--samples", "3", "--k", "1", "--output", "x.json"]
     if os.geteuid() == 0:
         words = ["setpriv", "--bounding-set", "-sys_nice", "--inh-caps", "-sys_nice", *words]
-    done = subprocess.run(words, cwd=ready.directory, capture_output=True, text=True, timeout=120, check=False)
+    done = subprocess.run(words, cwd=ready.directory, capture_output=True, text=True, timeout=HANG_S, check=False)
     assert done.returncode == 0, done.stderr
     assert "Traceback" not in done.stderr
     assert ready.json("x.json")["samples"]["total"] == 6
