@@ -111,7 +111,7 @@ def main() -> None:
         print(f"{f'ratio to {name}':32}", *(f"{total / totals[peer]:14.2f}" for total in totals))
     instance_gb = sum(sizes) / len(sizes) / 1e9
     environment_gb = sum(environments.values()) / max(1, len(environments)) / 1e9
-    shared_gb = directory_bytes(cache.root() / "conda-packages") / 1e9
+    shared_gb = directory_bytes(cache.root() / cache.CONDA_PACKAGES) / 1e9
     whole = VERIFIED_INSTANCES * instance_gb + VERIFIED_ENVIRONMENTS * environment_gb + shared_gb
     print(f"disk: {instance_gb * 1e3:.0f} MB an instance, {environment_gb * 1e3:.0f} MB an environment")
     print(f"as many as Verified has, with conda's {shared_gb:.1f} GB of packages and without clones: {whole:.1f} GB")

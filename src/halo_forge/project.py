@@ -71,6 +71,15 @@ class Dependencies:
     setup_files: tuple[str, ...] = ()
 
 
+# The repositories of SWE-bench's test and development sets. Only their instances have official images.
+SWE_BENCH_REPOSITORIES = frozenset({
+    "astropy/astropy", "django/django", "marshmallow-code/marshmallow", "matplotlib/matplotlib", "mwaskom/seaborn",
+    "pallets/flask", "psf/requests", "pvlib/pvlib-python", "pydata/xarray", "pydicom/pydicom", "pylint-dev/astroid",
+    "pylint-dev/pylint", "pytest-dev/pytest", "pyvista/pyvista", "scikit-learn/scikit-learn", "sphinx-doc/sphinx",
+    "sqlfluff/sqlfluff", "sympy/sympy",
+})  # fmt: skip
+
+
 @dataclass(frozen=True, slots=True)
 class Instance:
     """A record of SWE-bench: a commit, and the tests that a patch has to pass (docs/reference/swe-bench.md).

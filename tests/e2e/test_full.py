@@ -86,7 +86,7 @@ def test_what_training_lacks_is_said_before_the_first_sample(
 def test_from_the_first_sample_to_the_summary(calm: tuple[CommandLine, Answer]) -> None:
     talker, answer = calm
     assert answer.status == 0, answer.err
-    assert "3 problems test; a gain is hard to tell from luck" in answer.err
+    assert "the test set has 3 problems; a gain is hard to tell from luck" in answer.err
     assert "6 problems to train on, 2 to choose the cycle, 3 to test" in answer.err
     root = talker.directory / "out"
     for made in ("cycle_1", "sham"):

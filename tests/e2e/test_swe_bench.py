@@ -172,12 +172,30 @@ def test_only_instances_with_a_prediction_are_set_up(halo: CommandLine, machine:
 def test_a_test_that_does_not_exist_is_the_records_fault(halo: CommandLine, machine: Machine) -> None:
     shapes = machine.shapes
     misspelt = shapes.record(1, patch=None, FAIL_TO_PASS=["tests/test_shapes.py::test_lnog"])
-    halo.write("set.jsonl", misspelt, shapes.record(2, patch=None))
-    halo.write("preds.jsonl", *(prediction(shapes.patch({SOURCE: FIXED}), number) for number in (1, 2)))
+    with_gold = shapes.record(3, FAIL_TO_PASS=misspelt["FAIL_TO_PASS"])
+    halo.write("set.jsonl", misspelt, shapes.record(2, patch=None), with_gold)
+    halo.write("preds.jsonl", *(prediction(shapes.patch({SOURCE: FIXED}), number) for number in (1, 2, 3)))
     assert machine.score(halo).status == 3
-    first, second = verdicts(halo)
-    assert (first["outcome"], second["outcome"]) == ("judge_error", "accepted")
-    assert first["detail"].endswith("which is never run; did you mean 'tests/test_shapes.py::test_long'?")
+    first, second, third = verdicts(halo)
+    assert (first["outcome"], second["outcome"], third["outcome"]) == ("judge_error", "accepted", "judge_error")
+    for verdict in (first, third):
+        first_line = verdict["detail"].partition("\n")[0]
+        assert first_line.endswith("which is never run; did you mean 'tests/test_shapes.py::test_long'?")
+
+
+def test_predictions_keep_their_models_and_missing_ones_are_counted(halo: CommandLine, machine: Machine) -> None:
+    halo.write("set.jsonl", *map(machine.shapes.record, (1, 2, 3)))
+    halo.write("preds.jsonl", prediction("", 1), {**prediction("", 2), "model_name_or_path": "other"})
+    answer = machine.score(halo)
+    assert "the official rate counts 1 instance without a prediction as not resolved" in answer.err
+    lines = (halo.directory / "r.swe-bench/predictions.jsonl").read_text().splitlines()
+    assert [json.loads(line)["model_name_or_path"] for line in lines] == ["some/model", "other"]
+
+
+def test_a_record_of_ones_own_without_an_environment_asks_for_one(halo: CommandLine, machine: Machine) -> None:
+    halo.write("set.jsonl", machine.shapes.record())
+    halo.write("preds.jsonl", prediction(""))
+    assert "judge it in an environment of yours with --python ENV" in halo(*SCORE, env=machine.env).complaint
 
 
 def test_common_mistakes_in_a_script_are_named(halo: CommandLine, machine: Machine) -> None:

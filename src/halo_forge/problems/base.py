@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Set
 from dataclasses import dataclass, field, replace
 
 from halo_forge._util.files import Record, Source, reject_nan
-from halo_forge.errors import ProblemFileError, quote
+from halo_forge.errors import ProblemFileError, closest, pluralise, quote
 from halo_forge.problems.characters import escape_invalid_characters, may_have_invalid_characters
 from halo_forge.problems.findings import FileFinding, Findings, caveats_of
 from halo_forge.problems.ids import Spellings, positional_id
@@ -101,7 +101,8 @@ class ProblemSet:
             ProblemFileError: there are fewer problems than parts.
         """
         if count > len(self.problems):
-            raise ProblemFileError(f"{self.name} has {len(self.problems)} problems, too few for {count} parts")
+            selected = pluralise(len(self.problems), "problem")
+            raise ProblemFileError(f"the selection from {self.name} has {selected}, too few for {count} parts")
         return self._with(self.problems[number - 1 :: count])
 
     def only(self, ids: Collection[str]) -> ProblemSet:
@@ -113,7 +114,10 @@ class ProblemSet:
         spellings = Spellings((problem.id for problem in self.problems), self.earlier_ids)
         found = {name: spellings.matches(name) for name in ids}
         if unknown := sorted(name for name, matches in found.items() if not matches):
-            raise ProblemFileError(f"{self.name} has no problem {quote(unknown[0])} ({len(unknown)} such ids)")
+            similar = closest(unknown[0], (problem.id for problem in self.problems))
+            others = f", nor {pluralise(len(unknown) - 1, 'other id')}" if unknown[1:] else ""
+            advice = "" if similar is None else f"; did you mean {quote(similar)}?"
+            raise ProblemFileError(f"{self.name} has no problem {quote(unknown[0])}{others}{advice}")
         if several := next((name for name, matches in found.items() if len(matches) > 1), None):
             listed = " or ".join(map(quote, found[several][:2]))
             raise ProblemFileError(f"{quote(several)} may be {listed} of {self.name}; write the whole id")

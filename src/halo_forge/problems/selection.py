@@ -140,7 +140,7 @@ class Selector:
         data = {} if record is None else record.data
         key = next((key for key in DATE_KEYS if data.get(key) is not None), None)
         if key is None:
-            raise self._source.bad(f"no {DATE_KEYS[0]!r}, which --since and --until choose by; leave them out", record)
+            raise self._source.bad(f"no date in {DATE_KEYS[0]!r}; leave --since and --until out", record)
         value = data[key]
         try:
             if isinstance(value, int | float):

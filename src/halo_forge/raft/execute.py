@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from functools import cache, partial
 from pathlib import Path
 
-from halo_forge.errors import PhaseFailed, UserError
+from halo_forge.errors import PhaseFailed, UserError, pluralise
 from halo_forge.events import Listener, Note, Planned, waiting, without_plans
 from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.plan import DryRun
@@ -114,10 +114,10 @@ def _checked_problems(
 ) -> _Problems:
     """The run's problems, after checking their judges, the packages for training, and the teacher's options."""
     problems = _choose_problems(spec, listener)
+    check_installed()  # before the judges, whose set-up may take minutes
     for problem_set in problems.sets:  # a stored run with a wrong judging setting could not be resumed
         with open_judging(problem_set, spec, listener, cancel, dry_run=dry_run):
             pass
-    check_installed()
     if (teacher := spec.chosen_teacher()) is not None:
         teacher.check()
     return problems
@@ -192,7 +192,8 @@ def _choose_problems(spec: RaftSpec | FullSpec, listener: Listener) -> _Problems
     refuse_overlap((*parts.train, *parts.dev), parts.test)
     refuse_overlap(parts.train, parts.dev)
     if isinstance(spec, FullSpec) and len(parts.test) < FEW:
-        listener(Note(f"note: {len(parts.test)} problems test; a gain is hard to tell from luck with fewer than {FEW}"))
+        size = f"the test set has {pluralise(len(parts.test), 'problem')}"
+        listener(Note(f"note: {size}; a gain is hard to tell from luck with fewer than {FEW}"))
     if spec.allow_in_process:
         return problems
     train = without_forgeable(parts.train, listener, "train on", "trained on")

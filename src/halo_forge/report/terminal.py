@@ -204,7 +204,7 @@ def warning(sentence: str) -> Text:
 
 def _rate(name: str, k: int, estimate: Estimate, description: str) -> tuple[Text, Text, str, str]:
     if estimate.value is None:
-        description = f"needs {pluralise(k, 'sample')} a problem"
+        description = "no sample was judged" if k == 1 else f"needs {k} samples a problem"
     return Text(name, "bold"), Text(format_percent(estimate), "bold"), format_interval(estimate), description
 
 

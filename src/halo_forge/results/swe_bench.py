@@ -10,6 +10,7 @@ from pathlib import Path
 from halo_forge._util.files import Source, open_file, read_text, stem
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import ResultFileError, pluralise, quote_path
+from halo_forge.project import SWE_BENCH_REPOSITORIES
 from halo_forge.result import ProblemCount, Result
 from halo_forge.results.result_file import parse_object
 from halo_forge.store import JudgedSample
@@ -17,13 +18,6 @@ from halo_forge.types import JSONObject, Outcome, Problem
 
 PREDICTIONS, REPORT = "predictions.jsonl", "report.json"
 MODEL_KEY = "model_name_or_path"
-# The repositories of SWE-bench's test and development sets. Only their instances have official images.
-_REPOSITORIES = frozenset({
-    "astropy/astropy", "django/django", "marshmallow-code/marshmallow", "matplotlib/matplotlib", "mwaskom/seaborn",
-    "pallets/flask", "psf/requests", "pvlib/pvlib-python", "pydata/xarray", "pydicom/pydicom", "pylint-dev/astroid",
-    "pylint-dev/pylint", "pytest-dev/pytest", "pyvista/pyvista", "scikit-learn/scikit-learn", "sphinx-doc/sphinx",
-    "sqlfluff/sqlfluff", "sympy/sympy",
-})  # fmt: skip
 _FOLDER_SUFFIX = ".swe-bench"
 _KIND = "official_report"  # the key of `Result.run` that marks a result as a published report
 _LISTS_ALL, _LISTS_RESOLVED = "all instances", "resolved instances"
@@ -40,7 +34,7 @@ def instance_ids(problems: Iterable[Problem]) -> list[str]:
 def has_official_image(problem: Problem) -> bool:
     """Whether a problem is one of SWE-bench's own instances, and not a record of the user's in that format."""
     instance = problem.instance
-    return instance is not None and instance.repository in _REPOSITORIES and instance.environment is None
+    return instance is not None and instance.repository in SWE_BENCH_REPOSITORIES and instance.environment is None
 
 
 def official_folder(result: Path) -> Path:
@@ -48,11 +42,16 @@ def official_folder(result: Path) -> Path:
     return result.with_suffix(_FOLDER_SUFFIX)
 
 
-def official_files(asked: Sequence[str], judged: Iterable[JudgedSample], model: str) -> dict[str, bytes]:
+def official_files(
+    asked: Sequence[str], judged: Iterable[JudgedSample], model: str, given_names: Mapping[str, str] | None = None
+) -> dict[str, bytes]:
     """The predictions and the report of a run by their file names, as swebench 5 has them.
 
     Both have one sample for each instance, the first. One that could not be judged is an error and an infrastructure
     failure.
+
+    Args:
+        given_names: instance -> the model that its prediction names, which is kept in place of `model`.
     """
     first: dict[str, JudgedSample] = {}
     for one in judged:
@@ -87,8 +86,9 @@ def official_files(asked: Sequence[str], judged: Iterable[JudgedSample], model: 
         },
         "schema_version": 2,
     }
+    models = given_names or {}
     lines = (
-        json.dumps({"instance_id": name, MODEL_KEY: model, "model_patch": one.sample.text}) + "\n"
+        json.dumps({"instance_id": name, MODEL_KEY: models.get(name, model), "model_patch": one.sample.text}) + "\n"
         for name, one in answered.items()
     )
     return {PREDICTIONS: "".join(lines).encode(), REPORT: (json.dumps(report, indent=4) + "\n").encode()}

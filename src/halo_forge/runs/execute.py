@@ -10,8 +10,10 @@ import threading
 
 from halo_forge.errors import Cancelled, pluralise
 from halo_forge.events import Listener, Note
+from halo_forge.problems import ProblemSet
 from halo_forge.result import Result
 from halo_forge.results.summary import summarize
+from halo_forge.results.swe_bench import instance_ids
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.from_file import FromFile
@@ -76,7 +78,10 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
                 earlier_times=earlier_times(store.identity) if is_whole else (),
             )
             result = add_tries(result, judging.problems, store, spec.prices)
-            result = deliver(result, judging.problems, store, listener, failure=failure)
+            model_names = source.model_names if isinstance(source, FromFile) else None
+            result = deliver(result, judging.problems, store, listener, failure=failure, model_names=model_names)
+            if answered is not None:
+                _note_missing_predictions(judging.problems, answered, listener)
             publish(result, outputs, source.result_lines(store), spec.track, listener, cancel)
             return result
 
@@ -87,6 +92,13 @@ def _try_again(source: FromModel, store: RunStore, judging: Judging, listener: L
     except Cancelled:
         listener(Note(f"stopped: all first tries and the later ones so far are kept; {HOW_TO_RESUME}"))
         raise
+
+
+def _note_missing_predictions(problems: ProblemSet, answered: set[str], listener: Listener) -> None:
+    """Explain a low official rate, if the predictions cover only a part of the instances."""
+    if missing := len(set(instance_ids(problems.problems)) - answered):
+        counted = f"the official rate counts {pluralise(missing, 'instance')} without a prediction as not resolved"
+        listener(Note(f"note: {counted}; to score a part of the set, give --only"))
 
 
 def _what_is_kept(store: RunStore) -> str:

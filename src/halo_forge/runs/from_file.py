@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections.abc import Iterable, Iterator
+from functools import cached_property
 from itertools import islice
 from pathlib import Path
 
@@ -138,11 +139,19 @@ class FromFile:
     def description(self, store: RunStore) -> JSONObject:
         """The model's description for the result. That is the file's name, and the name that predictions give."""
         described = {"name": Path(self._path).name}
-        if any(problem.work is not None for problem in self._problems.problems):
-            given = next(raw_samples(self._path, self._problems)).record.get(MODEL_KEY)
-            if isinstance(given, str) and given:
-                described[MODEL_KEY] = given
+        if given := next(iter(self.model_names.values()), None):
+            described[MODEL_KEY] = given
         return described
+
+    @cached_property
+    def model_names(self) -> dict[str, str]:
+        """The model that the first prediction for each problem names, by the problem's id. A file may mix models."""
+        if all(problem.work is None for problem in self._problems.problems):
+            return {}
+        given: dict[str, object] = {}
+        for found in islice(raw_samples(self._path, self._problems), self.total):
+            given.setdefault(found.sample.problem_id, found.record.get(MODEL_KEY))
+        return {problem: name for problem, name in given.items() if isinstance(name, str) and name}
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
         """The lines of ``--results-jsonl``: the samples in the order of their file, each with its outcome."""

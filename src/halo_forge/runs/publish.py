@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import threading
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -56,6 +56,7 @@ def deliver(
     *,
     failure: str | None = None,
     go_on: str = HOW_TO_RESUME,
+    model_names: Mapping[str, str] | None = None,
 ) -> Result:
     """Write the result file, send the `Finished` event, and report samples that are missing or not judged.
 
@@ -64,6 +65,7 @@ def deliver(
     Args:
         failure: why generating ended early, if it did.
         go_on: what the user can do about samples that are missing or not judged.
+        model_names: see `FromFile.model_names`.
     """
     written, path = without_home(result.model_dump(mode="json")), store.files.result
     if not store.has_written_problems:
@@ -73,7 +75,7 @@ def deliver(
         store.finish()
     result = result.model_copy(update={"run": written["run"], "path": str(path), "name": path.stem})
     if result.swe_bench is not None:
-        _write_official_files(result, problems, store)
+        _write_official_files(result, problems, store, model_names)
     listener(Finished(result))
     if failure is not None:
         listener(Note(f"generating stopped early: {failure}; {go_on}"))
@@ -81,18 +83,23 @@ def deliver(
         stored = read_tries(store.files, result.feedback, result.most_tries, store.read_judged())
         verdicts = (judged.verdict for _, judged in stored)
         errors = (verdict.detail for verdict in verdicts if verdict.outcome is Outcome.JUDGE_ERROR)
-        for reason, count in Counter(detail.partition("\n")[0] for detail in errors).most_common(_MAX_REASONS):
+        reasons = Counter(detail.partition("\n")[0] for detail in errors).most_common()
+        for reason, count in reasons[:_MAX_REASONS]:
             listener(Note(f"not judged, {count}: {reason}"))
+        if others := sum(count for _, count in reasons[_MAX_REASONS:]):
+            listener(Note(f"not judged, {others}: other reasons, which are in {store.files.samples}"))
         advice = f"fix the cause, or ask halo-forge doctor; {go_on}"
         listener(Note(f"{pluralise(result.all_unscored, 'sample')} could not be judged; {advice}"))
     return result
 
 
-def _write_official_files(result: Result, problems: ProblemSet, store: RunStore) -> None:
+def _write_official_files(
+    result: Result, problems: ProblemSet, store: RunStore, model_names: Mapping[str, str] | None
+) -> None:
     folder = official_folder(store.files.result)
     asked = instance_ids(problems.problems)
     model = result.setting("model", MODEL_KEY) or result.model or "unknown"
-    for name, content in official_files(asked, store.read_judged(), model).items():
+    for name, content in official_files(asked, store.read_judged(), model, model_names).items():
         write_file(folder / name, content)
 
 

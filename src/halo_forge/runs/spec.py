@@ -240,9 +240,10 @@ class RunSettings(ScoreSettings):
     def _fits_an_agent(self) -> Self:
         given = self.given()
         if self.agent is False and (name := next((name for name in AGENT_SETTINGS if name in given), None)):
-            raise UserError(f"{option(name)} is for an agent; leave it or --no-agent out")
+            raise UserError(f"{option(name)} is for an agent, so it can't be combined with --no-agent")
         if self.is_agent and (name := next((name for name in _NOT_FOR_AGENTS if name in given), None)):
-            raise UserError(f"{option(name)} is for single answers, not for an agent; leave it out, or add --no-agent")
+            advice = "leave it or --agent out" if self.agent else "leave it out, or add --no-agent"
+            raise UserError(f"{option(name)} is for single answers, not for an agent; {advice}")
         if self.agent_program is not None and (name := next((one for one in _NOT_FOR_PROGRAMS if one in given), None)):
             raise UserError(f"an agent program has its own prompts and tools; leave {option(name)} out")
         if self.is_agent and self.prompt_style is PromptStyle.COMPLETION:

@@ -105,7 +105,7 @@ def test_samples_of_problems_that_a_limit_left_out_are_skipped(tmp_path: Path) -
     records = [{"task_id": f"T/{i}", "solution": "x"} for i in (2, 0, 1)]
     assert [s.problem_id for s in read(tmp_path, *records, problems=PROBLEMS.limited(1))] == ["T/0"]
     path = write(tmp_path / "s.jsonl", records[0])
-    assert fault(path, PROBLEMS.limited(1)).startswith(f"{path}: none of its 1 samples is of the 1 problems chosen")
+    assert fault(path, PROBLEMS.limited(1)).startswith(f"{path}: it has no sample for the 1 selected problem")
 
 
 def test_the_first_samples_come_before_a_fault(tmp_path: Path) -> None:

@@ -45,7 +45,7 @@ def test_dates_that_choose_nothing_are_refused(contests: str, selection: dict[st
 
 
 def test_a_set_without_dates_is_refused() -> None:
-    with pytest.raises(ProblemFileError, match="demo: no 'contest_date'"):
+    with pytest.raises(ProblemFileError, match="demo: no date in 'contest_date'"):
         ids("demo", since="2025-01")
 
 

@@ -110,13 +110,15 @@ Judge samples that exist already.
 
 A line of a JSONL file names its problem (task_id, problem_id or id) and holds either a completion, which is appended
 to the problem's prompt, or a solution, which is a whole program. Samples that EvalPlus, MultiPL-E, LiveCodeBench and
-bigcode-evaluation-harness write are read too (docs/reference/formats.md).
+bigcode-evaluation-harness write are read too (docs/reference/formats.md), and so are SWE-bench's predictions, with
+instance_id and model_patch.
 
 \b
 Examples:
   halo-forge benchmark score samples.jsonl --prompts humaneval
   halo-forge benchmark score samples.jsonl.gz --prompts test.jsonl --k 1,10
   halo-forge benchmark score generations.json -p humaneval --results-jsonl
+  halo-forge benchmark score preds.json --prompts swe-bench-verified
 
 Exit status: 0 every sample was judged, 2 a mistake in the command or its files, 3 something could not be judged,
 130 stopped.

@@ -84,7 +84,11 @@ class CheckOptions(ProblemOptions, JudgingOptions):
     fresh: Annotated[bool, typer.Option("--fresh", help="Audit every problem again.")] = False
 
 
-PREPARE_HELP = "Fetch the packages that a set's projects need, and build what their answers share."
+PREPARE_HELP = """\
+Fetch the packages that a set's projects need, and build what their answers share.
+
+For SWE-bench, it installs and checks the selected instances, so that a later run needs no network.
+"""
 
 
 @dataclass(frozen=True, kw_only=True)

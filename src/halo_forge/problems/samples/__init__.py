@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from halo_forge._util.files import Source
-from halo_forge.errors import SampleFileError
+from halo_forge.errors import SampleFileError, pluralise
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.fields import is_prose
 from halo_forge.problems.samples.folder import fingerprint, read_folder
@@ -86,7 +86,7 @@ def _numbered(
     if seen == 0:
         raise source.bad("there is no sample in it; write one JSON object a line: 'task_id' and 'solution'")
     if selected == 0:
-        raise source.bad(f"none of its {seen} samples is of the {len(chosen)} problems chosen; raise the limit")
+        raise source.bad(f"it has no sample for the {pluralise(len(chosen), 'selected problem')}; select more")
 
 
 def count_samples(path: str, problem_set: ProblemSet) -> Counter[str]:

@@ -41,7 +41,7 @@ class _Solver:
     """Finds conda-forge's packages for as many pins as possible."""
 
     def __init__(self, cut_off: datetime | None) -> None:
-        self._packages = cache.root() / "conda-packages"
+        self._packages = cache.root() / cache.CONDA_PACKAGES
         self._packages.mkdir(exist_ok=True)
         os.utime(self._packages)
         lock_directory(self._packages)  # until this process ends

@@ -27,6 +27,7 @@ from halo_forge._util.cache import (
 from halo_forge.errors import UserError, quote
 
 KIND = "swe-bench"
+CONDA_PACKAGES = "conda-packages"  # the directory of the downloads that environments share
 LIMIT_VARIABLE = "HALO_FORGE_SWE_CACHE_GB"
 _DEFAULT_LIMIT_GB = 30.0
 _IN_USE_S = 600.0  # an entry that was used this recently is not evicted

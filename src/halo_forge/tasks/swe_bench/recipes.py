@@ -17,7 +17,7 @@ import yaml
 from halo_forge._util.files import Source, read_records
 from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import first_line, quote
-from halo_forge.project import Instance
+from halo_forge.project import SWE_BENCH_REPOSITORIES, Instance
 from halo_forge.tasks.swe_bench.clones import Clone, open_clone
 
 OFFICIAL_REPOSITORY = "SWE-bench/SWE-bench"
@@ -85,7 +85,9 @@ def recipe_of(instance: Instance, *, has_environment: bool) -> Recipe:
     if instance.script is not None and instance.environment is not None:
         install = _INSTALL.search(instance.script)
         return Recipe(read_pins(instance.environment, instance.repository), install=install and install[0])
-    spec = _specs().get(instance.repository, {}).get(instance.version)
+    # Other repositories have no pins, so SWE-bench's repository is not cloned just to find that out.
+    may_be_known = has_environment or instance.repository in SWE_BENCH_REPOSITORIES
+    spec = _specs().get(instance.repository, {}).get(instance.version) if may_be_known else None
     if spec is None:
         advice = _OWN_ENVIRONMENT if instance.script else f"add an 'eval_script' to its record, and {_OWN_ENVIRONMENT}"
         known = f"{instance.repository} {instance.version}".strip()

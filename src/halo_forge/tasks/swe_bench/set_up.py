@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 
 from halo_forge._util.cache import free_bytes
 from halo_forge.dependencies.store import DependencyError
-from halo_forge.errors import pluralise
+from halo_forge.errors import Cancelled, pluralise
 from halo_forge.events import Listener, Note, waiting
 from halo_forge.plan import Download
 from halo_forge.project import Instance
@@ -26,6 +26,7 @@ from halo_forge.tasks.swe_bench.verifier import MAX_BUILDS, InstanceVerifier
 # Averages over Verified: an instance's stored archives, and the time to install it and run its tests twice.
 _INSTANCE_BYTES = 12e6
 _INSTANCE_S = 30.0
+_FIRST_BUILD_BYTES = 250e6  # conda-forge's index and the packages that most environments share
 
 
 def prepare_instances(
@@ -65,7 +66,11 @@ def prepare_instances(
         if build := _planned_build(usable, verifier, workers):
             size = f"about {(build.size_bytes or 0) / 1e9:.1f} GB"
             listener(Note(f"building {build.what}, once: {size} in {build.directory}"))
-        faults |= _faults_before_the_first_success(usable, verifier, listener)
+        try:
+            faults |= _faults_before_the_first_success(usable, verifier, listener)
+        except Cancelled:
+            listener(Note("stopped: finished clones and downloads are kept; run the same command to resume"))
+            raise
     return SetUp(faults, {one.name: one.version for one in environments.values() if one is not None})
 
 
@@ -119,6 +124,8 @@ def _planned_build(instances: Sequence[Instance], verifier: InstanceVerifier, wo
     require_rattler()
     estimates = [environment.estimate() for environment in missing]
     size = sum(size for size, _ in estimates)
+    if not (cache.root() / cache.CONDA_PACKAGES).exists():
+        size += _FIRST_BUILD_BYTES
     waiting_instances = sum(environment in missing for environment in needed)
     what = f"{pluralise(len(missing), 'environment')} for {pluralise(waiting_instances, 'instance')}"
 

@@ -40,6 +40,7 @@ from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, sho
 MAX_BUILDS = 4  # of environments at the same time
 _FORMAT = 2  # increase it when the stored archives or the check change
 _EMPTY = "the patch is empty"
+_NEVER_RUN = "the record expects the test {!r}, which is never run"
 _CHECK = "check.json"
 _TIME_FACTOR, _SPARE_S = 10, 55.0  # an answer's CPU time: this multiple of gold's, plus these seconds and --time-limit
 _INSTALL_FACTOR = 3  # an answer that is installed again also gets this multiple of the first installation's CPU time
@@ -329,21 +330,36 @@ def _read_check(directory: Path) -> JSONObject:
     return check
 
 
+def _misspelt_test(instance: Instance, run: _Run) -> str | None:
+    """The fault of a record that expects a test which is not run, while one with nearly the same name is."""
+    missing = _first_missing(run)
+    if missing is None:
+        return None
+    candidates = (name for name in _unexpected_tests(instance, run) if not missing.startswith(f"{name}::"))
+    similar = closest(missing, candidates, _SIMILAR)
+    return None if similar is None else f"{_NEVER_RUN.format(missing)}; did you mean {similar!r}?"
+
+
 def _unknown_test(instance: Instance, empty: _Run) -> str | None:
     """The fault of a record that expects a test which does not exist, going by the run without a patch.
 
     A test is missing there too if its file imports what only the fix defines. That shows as a failure under another
     name, which is not like the test's.
     """
-    missing = next((test.name for test in empty.failed if test.status is Status.MISSING), None)
-    if missing is None:
+    if (misspelt := _misspelt_test(instance, empty)) is not None:
+        return misspelt
+    missing = _first_missing(empty)
+    if missing is None or any(empty.statuses[name] is Status.FAILED for name in _unexpected_tests(instance, empty)):
         return None
-    others = sorted(empty.statuses.keys() - {*instance.fail_to_pass, *instance.pass_to_pass})
-    similar = closest(missing, (name for name in others if not missing.startswith(f"{name}::")), _SIMILAR)
-    if similar is None and any(empty.statuses[name] is Status.FAILED for name in others):
-        return None
-    advice = "correct its name" if similar is None else f"did you mean {similar!r}?"
-    return f"the record expects the test {missing!r}, which is never run; {advice}"
+    return f"{_NEVER_RUN.format(missing)}; correct its name"
+
+
+def _first_missing(run: _Run) -> str | None:
+    return next((test.name for test in run.failed if test.status is Status.MISSING), None)
+
+
+def _unexpected_tests(instance: Instance, run: _Run) -> list[str]:
+    return sorted(run.statuses.keys() - {*instance.fail_to_pass, *instance.pass_to_pass})
 
 
 def _test(prepared: Prepared, applied: Applied, limits: ResourceLimits, *, keeps_bytecode: bool = False) -> _Run:
@@ -397,16 +413,17 @@ def _verdict(instance: Instance, run: _Run, builder: VerdictBuilder) -> Verdict:
 
 
 def _why_gold_fails(prepared: Prepared, run: _Run, verdict: Verdict) -> str:
+    """One line, which names the likely mistake if it lies in the record."""
     if not run.statuses and _SAYS_PASSED.search(run.log):
-        return f"{messages.NO_TEST_REPORTED}, although some passed; check log_parser (pytest needs -rA)"
-    of_tests = script.patched_paths([prepared.instance.test_patch])
-    is_missing = run.statuses and any(test.status is Status.MISSING for test in run.failed)
-    if is_missing and of_tests and of_tests.isdisjoint(script.patched_paths([prepared.script])):
-        return f"{_in_one_line(run, verdict)}; the eval_script has to apply the test patch itself"
-    return _in_one_line(run, verdict)
-
-
-def _in_one_line(run: _Run, verdict: Verdict) -> str:
+        return "the log says that tests passed, but names none of them; check log_parser (pytest needs -rA)"
     if verdict.outcome is not Outcome.WRONG_ANSWER:
         return verdict.detail.partition("\n")[0]
-    return f"{pluralise(len(run.failed), 'test does', 'tests do')} not pass, such as {quote(run.failed[0].name)}"
+
+    failed = f"{pluralise(len(run.failed), 'test does', 'tests do')} not pass, such as {quote(run.failed[0].name)}"
+    missing = [test for test in run.failed if test.status is Status.MISSING]
+    of_tests = script.patched_paths([prepared.instance.test_patch])
+    if missing and of_tests and of_tests.isdisjoint(script.patched_paths([prepared.script])):
+        return f"{failed}; the eval_script has to apply the test patch itself"
+    if missing == run.failed:
+        return _misspelt_test(prepared.instance, run) or _NEVER_RUN.format(missing[0].name)
+    return failed
