@@ -17,7 +17,6 @@ from halo_forge._util.records import Source
 from halo_forge.errors import quote
 from halo_forge.problems.projects.tree import MAX_FILES, MAX_MB
 from halo_forge.project import Tree, is_inside
-from halo_forge.store.files import atomic_write
 
 OBJECTS = "objects"
 _FILE, _EXECUTABLE, _DIRECTORY = "file", "executable", "directory"
@@ -35,6 +34,8 @@ class Objects:
 
     def add(self, content: bytes) -> str:
         """Store an object unless it is there, and return its name. Raises `StoreError` if that fails."""
+        from halo_forge.store.files import atomic_write  # not at the top, because reading problems needs no store
+
         name = hashlib.sha256(content).hexdigest()
         if not (self._directory / name).exists():
             atomic_write(self._directory / name, [content])
