@@ -126,7 +126,8 @@ def test_a_build_gets_its_sources_and_is_repeated_only_for_a_change_to_them(
     (sample,) = verdicts(halo)
     assert (sample["outcome"], sample["text"]) == ("accepted", shapes.patch(in_python))
     assert "the task does not let them be changed: helpers/flags.py" in sample["detail"]
-    assert sample["episode"]["steps"][0]["calls"][0]["output"] == "__OPTIMIZE__\n"  # the macro is not defined
+    (call,) = sample["episode"]["steps"][0]["calls"]
+    assert call["output"] == "exit status 0\n__OPTIMIZE__\n"  # the macro is not defined
 
 
 @pytest.mark.nightly

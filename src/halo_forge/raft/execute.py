@@ -24,7 +24,7 @@ from halo_forge.raft.forgeable import without_forgeable
 from halo_forge.raft.leaks import refuse_shown_answers
 from halo_forge.raft.loop import Cycles, run
 from halo_forge.raft.page import files_of_run, write_raft_page
-from halo_forge.raft.phases import Runner, Trainer, check_installed, measure_training
+from halo_forge.raft.phases import Runner, Trainer, check_installed, measure_training, missing_packages
 from halo_forge.raft.plan import Plan, RunPaths, Sampling
 from halo_forge.raft.preview import checked_preview, preview
 from halo_forge.raft.progress import TrainingProgress
@@ -114,10 +114,11 @@ def _checked_problems(
 ) -> _Problems:
     """The run's problems, after checking their judges, the packages for training, and the teacher's options."""
     problems = _choose_problems(spec, listener)
-    check_installed()  # before the judges, whose set-up may take minutes
+    only_checks = dry_run or bool(missing_packages())  # a set-up may take minutes, and would then be in vain
     for problem_set in problems.sets:  # a stored run with a wrong judging setting could not be resumed
-        with open_judging(problem_set, spec, listener, cancel, dry_run=dry_run):
+        with open_judging(problem_set, spec, listener, cancel, dry_run=only_checks):
             pass
+    check_installed()
     if (teacher := spec.chosen_teacher()) is not None:
         teacher.check()
     return problems

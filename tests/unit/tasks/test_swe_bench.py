@@ -48,6 +48,7 @@ def official(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     }
     commit = commit_files(tmp_path / "host" / recipes.OFFICIAL_REPOSITORY, files)
     monkeypatch.setattr(clones, "_HOST", (tmp_path / "host").as_uri())
+    monkeypatch.setattr(recipes, "SWE_BENCH_REPOSITORIES", {INSTANCE.repository})
     monkeypatch.setattr(recipes, "_RECIPES_COMMIT", commit)
     monkeypatch.setattr(swe_bench, "RECORDS_COMMIT", commit)
     monkeypatch.setattr(recipes, "RECORDS_COMMIT", commit)
