@@ -53,12 +53,14 @@ class PatchRules:
         is_editable: whether a change to this path counts.
         is_asked_for: whether a new file counts even if git ignores it.
         has_links: whether the tree may have symbolic links. Otherwise a link counts as no file.
+        known_files: paths that the tree is known to have. If only such files have changed, git need not list any.
     """
 
     start: Callable[[Callable[[str], bool]], bytes]
     is_editable: Callable[[str], bool] = lambda path: True
     is_asked_for: Callable[[str], bool] = lambda path: False
     has_links: bool = True
+    known_files: frozenset[str] = frozenset()
 
 
 def collect_patch(context: JudgeContext, workspace: Workspace, rules: PatchRules) -> Answer:
@@ -128,6 +130,8 @@ class _Collector:
 
     def _tracked_and_ignored(self, paths: Sequence[str]) -> tuple[set[str], set[str]]:
         """Which of `paths` were in the tree at the start, and which the agent's own ``git add`` would ignore."""
+        if self._rules.known_files.issuperset(paths):
+            return set(paths), set()
         rule_files = [path for path in self._sizes if basename(path) == _IGNORE_FILE and _is_valid_in_git(path)]
         small = set(filter(_Budget(self._sizes).admits, rule_files))
         changed_rules = self._workspace.changes(lambda path, size: path in small) if small else {}

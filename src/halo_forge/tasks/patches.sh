@@ -8,7 +8,7 @@
 result=$1
 
 # Loading a locale is most of the file system calls of a short git command, and those are slow in the confined sandbox.
-git() { LC_ALL=C command git "$@"; }
+git() { LC_ALL=C command git -c core.protectNTFS=false "$@"; }
 
 mkdir "$TMPDIR/start" "$TMPDIR/work" && cd "$TMPDIR/start" && tar -xof ../start.tar || exit
 
@@ -17,10 +17,9 @@ attributes='* -ident -filter -working-tree-encoding !diff'
 if [ -d .git ]; then
     mkdir -p .git/info && echo "$attributes" >.git/info/attributes && git read-tree HEAD || exit
 else
-    GIT_DEFAULT_HASH=sha1 git init --quiet --template= && git config core.protectNTFS false || exit
+    GIT_DEFAULT_HASH=sha1 git init --quiet --template= || exit
     mkdir .git/info && echo "$attributes -text" >.git/info/attributes && git add --all --force || exit
 fi
-git config core.protectNTFS false || exit
 start=$(git write-tree) || exit
 
 export GIT_DIR="$PWD/.git" GIT_WORK_TREE="$TMPDIR/work"

@@ -91,13 +91,14 @@ def _listable_parents(entries: Entries, directory: ZygoteDirectory, volume: Volu
     Returns the new entries of those directories.
     """
     parents: Entries = {}
+    private = f"{directory.path}/", f"{volume.directory}/"
     for path, (real, _) in entries.items():
-        is_private = path.is_relative_to(directory.path) or path.is_relative_to(volume.directory)
-        if is_private or not path.name or entries.get(path.parent) != (directory.empty, EMPTY):
+        if f"{path}/".startswith(private) or not path.name or entries.get(path.parent) != (directory.empty, EMPTY):
             continue
         placeholder = directory.root / path.relative_to("/")
-        placeholder.parent.mkdir(parents=True, exist_ok=True)
-        parents[path.parent] = placeholder.parent, EMPTY
+        if path.parent not in parents:
+            placeholder.parent.mkdir(parents=True, exist_ok=True)
+            parents[path.parent] = placeholder.parent, EMPTY
         if real.is_dir() and not real.is_symlink():
             placeholder.mkdir(exist_ok=True)
         else:

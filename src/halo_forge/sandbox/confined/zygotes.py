@@ -141,7 +141,10 @@ def _settings(
     workdirs = {role: directory.workdir(role) for role in ROLES}
     temporary = [directory.workdir("job"), directory.shared_memory("job")]
     aliases = {}
-    if volume is not None:
+    if volume is None:
+        views = {role: mounts.view_table(shared, directory, role) for role in ROLES}
+    else:
+        views = dict.fromkeys(ROLES, mounts.view_table(shared, directory, "job", volume))  # the roles share a volume
         aliases = {bytes(real): os.fsencode(path) for path, real in volume.mounts.items()}
         aliases[bytes(directory.root)] = b""
         writable.append(volume.directory)
@@ -153,7 +156,7 @@ def _settings(
         "landlock": landlock,
         "readable": list(map(bytes, readable)),
         "writable": list(map(bytes, writable)),
-        "views": {role.encode(): mounts.view_table(shared, directory, role, volume) for role in ROLES},
+        "views": {role.encode(): table for role, table in views.items()},
         "workdirs": {role.encode(): bytes(path) for role, path in workdirs.items()},
         "temporary": list(map(bytes, temporary)),
         "numbers": calls.monitored_calls(in_workspace=volume is not None),

@@ -6,13 +6,17 @@
 # Standard input is a tar archive with the files below old/, and with the file `patch`.
 result=$1
 shift
+
+# As in patches.sh, git starts sooner without a locale.
+git() { LC_ALL=C command git -c core.protectNTFS=false "$@"; }
+
 tar -xof - && mkdir -p old || exit
 GIT_DEFAULT_HASH=sha1 git init --quiet --bare --template= repository && mkdir repository/info || exit
 export GIT_DIR="$PWD/repository" GIT_WORK_TREE=.
 
 # git must not convert any content, whatever the project's .gitattributes say.
 echo '* -text -ident -filter -working-tree-encoding !diff' >repository/info/attributes
-git config core.protectNTFS false && cd old || exit
+cd old || exit
 
 printf started
 git apply --whitespace=nowarn "$@" ../patch && tar -cf - . >>"$result"

@@ -38,10 +38,10 @@ def visible_files(project: Project) -> Tree:
 
 def patch_rules(project: Project) -> PatchRules:
     """Which of an agent's changes to a project count."""
+    visible = list(filter(project.is_visible, project.paths()))
 
     def start(is_wanted: Callable[[str], bool]) -> bytes:
-        paths = (path for path in project.paths() if is_wanted(path) and project.is_visible(path))
-        return tree_archive(files_of(project, paths))
+        return tree_archive(files_of(project, filter(is_wanted, visible)))
 
     def is_asked_for(path: str) -> bool:
         by_name = (pattern for pattern in project.editable if not pattern.endswith("*"))
@@ -50,7 +50,7 @@ def patch_rules(project: Project) -> PatchRules:
     def is_editable(path: str) -> bool:
         return project.is_editable(path) and project.is_visible(path)
 
-    return PatchRules(start, is_editable, is_asked_for, has_links=False)
+    return PatchRules(start, is_editable, is_asked_for, has_links=False, known_files=frozenset(visible))
 
 
 class ProjectTask:
