@@ -337,8 +337,9 @@ class Problem:
         texts: the texts of the data set from which `prompt` was made, for the prompts of other harnesses.
         history: the earlier tries of the one sample that answers this copy of the problem, oldest first.
         wants_errors: whether a failure's verdict should have `Verdict.errors`, because another try may follow.
-        metadata: where the problem comes from; no part of its hash. A task that was made from a commit has ``commit``,
-            ``date``, ``repository``, and ``commit_order``, which is smaller for the commit's ancestors.
+        metadata: where the problem comes from; no part of its hash. A task from a repository's history has
+            ``repository``. One that was made from a commit also has ``commit``, ``date``, and ``commit_order``, which
+            is smaller for the commit's ancestors.
     """
 
     id: str
@@ -374,7 +375,7 @@ class Problem:
     wants_errors: bool = False
     blank: Blank | None = None
     instance: Instance | None = None
-    metadata: Mapping[str, str | int] = field(default_factory=dict, hash=False)
+    metadata: Mapping[str, str | int] = field(default_factory=dict, compare=False)
 
     @property
     def work(self) -> Project | Instance | None:

@@ -104,6 +104,7 @@ def to_problem(record: Record, source: Source) -> Problem:
         solution=instance.gold or None,
         solution_form=SampleForm.PATCH,
         instance=instance,
+        metadata={"repository": instance.repository},
     )
 
 

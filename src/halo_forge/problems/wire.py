@@ -22,10 +22,13 @@ def to_wire(problem: Problem) -> JSONObject:
     commit = project.commit and replace(project.commit, earlier_tests=Tree())  # only an agent needs them
     fields = asdict(replace(problem, project=replace(project, tree=Tree(), commit=commit)))
     instance = fields.pop("instance")
+    del fields["metadata"]  # no verdict depends on it
     if problem.work is None:
         return {"problem": fields | {"project": None}}
     fields["project"] |= {"tree": {}, "instance": instance}
-    if commit is not None:
+    if commit is None:
+        del fields["project"]["commit"]
+    else:
         fields["project"]["commit"]["earlier_tests"] = {}
     files = {path: base64.b64encode(content).decode() for path, content in project.tree.files.items()}
     return {"problem": fields, "tree": files, "executable": sorted(project.tree.executable)}

@@ -30,9 +30,10 @@ def refuse_shown_answers(parts: Split) -> None:
 
 
 def _shows_answer(trained: Problem, tested: Problem) -> bool:
-    if trained.instance is not None and tested.instance is not None:
-        return trained.instance.repository == tested.instance.repository  # a record does not say which is older
-    if is_commit(trained) and is_commit(tested) and trained.metadata["repository"] == tested.metadata["repository"]:
+    repository = trained.metadata.get("repository")
+    if repository is not None and repository == tested.metadata.get("repository"):
+        if not (is_commit(trained) and is_commit(tested)):
+            return True  # nothing says which tree is older
         return int(trained.metadata["commit_order"]) > int(tested.metadata["commit_order"])
     workspace, project = trained.project, tested.project
     if workspace is None or project is None:

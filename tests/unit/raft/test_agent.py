@@ -157,7 +157,8 @@ def commit(order: int, repository: str = "mine") -> Problem:
 
 
 def instance(name: str, repository: str) -> Problem:
-    return replace(problem(name, name), instance=Instance(name, repository, "a" * 40, "", "", (), (), "pytest"))
+    work = Instance(name, repository, "a" * 40, "", "", (), (), "pytest")
+    return replace(problem(name, name), instance=work, metadata={"repository": repository})
 
 
 def function(name: str, source: str, original: str) -> Problem:

@@ -70,6 +70,7 @@ def official(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 def test_a_named_set_is_cloned_and_read() -> None:
     (problem,) = load_problems("swe-bench-lite").problems
     assert (problem.instance, problem.category, problem.prompt) == (INSTANCE, "acme/shapes", "Fix it.")
+    assert problem.metadata == {"repository": "acme/shapes"}
     assert not clones.needs_cloning(recipes.OFFICIAL_REPOSITORY)
 
 
