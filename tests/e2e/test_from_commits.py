@@ -226,6 +226,20 @@ def test_a_mistake_gets_one_line_and_nothing_is_written(made: Made, words: tuple
     assert not (made.halo.directory / "new").exists()
 
 
+def test_a_clone_without_history_is_named_as_the_cause(made: Made, halo: CommandLine) -> None:
+    git(halo.directory, "clone", "-q", "--depth=1", (made.halo.directory / "calc").as_uri())
+    answer = halo("data", "from-repo", "calc", "-o", "mine", "--commits")
+    assert (answer.status, "run git fetch --unshallow" in answer.complaint) == (2, True), answer.err
+
+
+def test_a_package_of_an_npm_workspace_is_referred_to_the_top(halo: CommandLine) -> None:
+    commit(halo.directory / "top", "Start", {"packages/app/package.json": "{}", "packages/app/a.test.js": ""})
+    write(halo.directory / "top", {"node_modules/.bin/vitest": ""})
+    answer = halo("data", "from-repo", "top/packages/app", "-o", "mine")
+    assert answer.status == 2
+    assert re.search("name that directory, and add --tests .?packages/app", answer.complaint), answer.err
+
+
 def only_task(halo: CommandLine, *words: str, env: dict[str, str] | None = None) -> Path:
     """Make a set of the repository ``project``, which has one commit that is a task."""
     answer = halo("data", "from-repo", "project", "-o", "mine", *words, env=env, timeout=900)

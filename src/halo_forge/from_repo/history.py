@@ -31,12 +31,17 @@ class History:
         self._root = root
         self.tracked = self._listed("--recurse-submodules")
         self.untracked = self._listed("--others", "--exclude-standard")
+        self.is_shallow = self._git("rev-parse", "--is-shallow-repository").strip() == b"true"
         self.why_no_dates = None
         if not self.tracked:
             self.why_no_dates = "git tracks no file there; name a clone, or leave --since out"
-        elif self._git("rev-parse", "--is-shallow-repository").strip() == b"true":
+        elif self.is_shallow:
             self.why_no_dates = "it is a shallow clone, in which old lines look new; run git fetch --unshallow there"
         self._times = functools.cache(self._blame)
+
+    def directories_above(self) -> Sequence[Path]:
+        """The parents of the directory that belong to its repository, nearest first."""
+        return self._root.parents[: self._git("rev-parse", "--show-prefix").count(b"/")]
 
     def written(self, path: str, first: int, lines: Sequence[str]) -> date | None:
         """The date on which the oldest of `lines` was written, or ``None`` if unknown. They start at line `first`.

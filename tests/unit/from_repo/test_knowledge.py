@@ -86,7 +86,12 @@ def test_a_private_function_with_a_new_signature_is_renamed_everywhere_unless_th
 
 @pytest.mark.parametrize(
     ("message", "readme", "unknown"),
-    [("Refuse it", "", ("is far too wide",)), ("Say 'Is far too wide'", "", ()), ("Refuse it", "is far too wide", ())],
+    [
+        ("Refuse it", "", ("is far too wide",)),
+        ("Say 'is far\ntoo wide'", "", ()),
+        ("Say 'Is Far too wide'", "", ("is far too wide",)),
+        ("Refuse it", "is far too wide", ()),
+    ],
 )
 def test_a_text_is_unknown_unless_the_message_or_the_tree_has_it(
     message: str, readme: str, unknown: tuple[str, ...]
@@ -95,6 +100,35 @@ def test_a_text_is_unknown_unless_the_message_or_the_tree_has_it(
     found = knowledge({"a.py": "fail(n)\n", "README.md": readme}, changed, message)
     assert found.unknown == unknown
     assert found.variant == ({"a.py": 'fail(f"{n} vf sne gbb jvqr for %s")\n'} if unknown else {})
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "message", "unknown"),
+    [
+        ("%s is too wide", "%q is too wide", "Update the messages", ("is too wide",)),
+        ("is too wide", "is too wide: %d.", "Update the messages", ("is too wide",)),
+        ("%s is too wide", "%q is too wide", 'Say: "3" is too wide', ()),
+        ("^wide+$", "^wide*$", "Repair the pattern", ()),
+    ],
+)
+def test_the_new_punctuation_of_an_old_message_is_unknown(
+    old: str, new: str, message: str, unknown: tuple[str, ...]
+) -> None:
+    changed = {"a.go": f'fail("{new}")\n', "a_test.go": 'check(`"3" is too wide: 3.`)\n'}
+    assert knowledge({"a.go": f'fail("{old}")\n'}, changed, message).unknown == unknown
+
+
+@pytest.mark.parametrize(
+    ("path", "test_path", "code"),
+    [
+        ("a.py", "test_a.py", "import math\nfrom decimal import Decimal\nf(len(x.strip()), math.inf, Decimal, x.odd)"),
+        ("a.go", "a_test.go", 'import "math/bits"\nf(len(x), bits.UintSize, nil, x.odd)'),
+        ("a.js", "a.test.js", "f(new RangeError(), Math.floor(x.length), x.odd)"),
+        ("a.rs", "tests/a.rs", "f(Some(String::new()), x.odd)"),
+    ],
+)
+def test_the_names_of_a_language_and_its_library_are_known(path: str, test_path: str, code: str) -> None:
+    assert knowledge({path: "import\nf(x)\n"}, {path: code, test_path: code}).unknown == ("odd",)
 
 
 def test_a_message_needs_three_words_besides_its_prefix_and_its_links() -> None:

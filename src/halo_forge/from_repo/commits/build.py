@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.dependencies.installed import ECOSYSTEMS, installed_packages, linking_script
-from halo_forge.errors import Cancelled, UserError
+from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
 from halo_forge.events import Counted, Listener, Note
 from halo_forge.from_repo.commits.log import Entry, Log
 from halo_forge.from_repo.commits.maker import Screened, TaskMaker
@@ -36,6 +36,11 @@ def make_from_commits(request: Request, listener: Listener, cancel: threading.Ev
     if not request.history.tracked:
         raise UserError(f"tasks are made from commits, but git tracks no file in {request.typed}; name a clone")
     log, folder = Log(request.root), SetFolder(Path(spec.output))
+    if request.history.is_shallow:
+        shallow = f"{request.typed} is a shallow clone with {pluralise(len(log.entries), 'commit')}"
+        if len(log.entries) == 1:
+            raise UserError(f"{shallow}; run git fetch --unshallow there")
+        note(f"{shallow}; for older ones, run git fetch --unshallow there, and add --fresh")
     newest = log.tree("HEAD")
     runner = _runner(request, newest)
     entries = [entry for entry in log.entries if since is None or entry.day >= since]
@@ -69,6 +74,8 @@ def _runner(request: Request, newest: Tree) -> Runner:
         runner: Runner | None = users_runner(request.spec.test, newest)
     else:
         runner = recognise(newest)
+        if "package.json" in newest.files and (runner is None or runner.ecosystems == ("node",)):
+            _refuse_runner_above(request)
     if runner is None:
         known = ", ".join(one.name for one in RUNNERS.values())
         advice = "give the command that runs them and writes a report to $REPORT with --test"
@@ -77,6 +84,16 @@ def _runner(request: Request, newest: Tree) -> Runner:
     if runner.ecosystems == ("node",) and runner.marker and not (request.root / "node_modules").is_dir():
         raise UserError(f"{request.typed} has no node_modules; install its packages, for example with npm ci")
     return runner
+
+
+def _refuse_runner_above(request: Request) -> None:
+    """Refuse a package of a workspace whose test runner is installed further up, where a task's tree does not reach."""
+    programs = [runner.command.split()[0] for runner in RUNNERS.values() if runner.ecosystems == ("node",)]
+    directories = (request.root, *request.history.directories_above())
+    top = next((one for one in directories if any((one / program).exists() for program in programs)), request.root)
+    if top != request.root:
+        advice = f"name that directory, and add --tests {quote_path(str(request.root.relative_to(top)))}"
+        raise UserError(f"the test runner of {request.typed} is installed in {quote_path(str(top))}; {advice}")
 
 
 def _environment(request: Request, runner: Runner, newest: Tree) -> str | None:

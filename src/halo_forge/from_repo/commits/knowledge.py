@@ -15,6 +15,7 @@ from dataclasses import dataclass
 
 from halo_forge.from_repo.commits.change import Change, Edit, is_source, language_of, text_of
 from halo_forge.from_repo.commits.definitions import SYNTAXES, WORD, Definition, definitions
+from halo_forge.from_repo.commits.standard_names import standard_names
 from halo_forge.languages import Language
 from halo_forge.problems.projects.prompt import whole_files
 from halo_forge.project import Tree
@@ -29,6 +30,7 @@ _IMPORT_KEYWORDS = frozenset({"as", "crate", "from", "self", "type"})
 _PLACEHOLDER = re.compile(r"\\.|%(?:\(\w+\))?[-+#\d.]*[a-zA-Z]|\$?\{[^{}]*\}")
 _NO_TEXT = re.compile(r"\s*(?:/[/*]|#)")  # a comment
 _IMPORT = re.compile(r"""\s*(?:import\b|(?:[\w.]+ )?"[\w./-]+"\s*$|.*\b(?:from |require\()["']|[rR]?"{3})""")
+_MESSAGE = re.compile(r"""["'`].*\w\w +\w\w""", re.S)
 _SHORTEST_TEXT = 3  # characters
 
 Span = tuple[int, int]
@@ -89,7 +91,7 @@ def knowledge_of(change: Change, message: str, usage: str) -> Knowledge:
 
     known = _Known(prompt, change.before)
     shared = {word for edit in change.source for word in _new_words(edit)} & in_new_tests
-    names = private | {word for word in shared if not known.has(word)}
+    names = private | {word for word in shared if not known.has_name(word)}
     spans = {edit.path: list(_unknown_texts(edit, new_tests, known)) for edit in change.source}
     texts = {edit.after[start:end] for edit in change.source for start, end in spans[edit.path]}
     return Knowledge(prompt, tuple(sorted(names | texts)), _variant(change, names, spans))
@@ -147,12 +149,20 @@ class _Known:
     """Everything that an agent can read: its prompt and its tree."""
 
     def __init__(self, prompt: str, tree: Tree) -> None:
-        self._prompt = " ".join(prompt.lower().split())
+        self._prompt = " ".join(prompt.split())
         self._files = [*tree.files.values(), "\n".join(tree.files).encode()]
 
+    def is_stated(self, text: str) -> bool:
+        """Whether the prompt has the text as whole words. Their case counts, as it does for a test."""
+        return _has_words(self._prompt, " ".join(text.split()))
+
+    def has_name(self, name: str) -> bool:
+        """Whether a name is known. The prompt may have it in any case, because the project's style decides that."""
+        return _has_words(self._prompt.lower(), name.lower()) or self.has(name)
+
     def has(self, text: str) -> bool:
-        """Whether the text occurs in it as whole words."""
-        if _has_words(self._prompt, text.lower()):
+        """Whether the text occurs in the prompt or in the tree as whole words."""
+        if self.is_stated(text):
             return True
         wanted = text.encode(errors="surrogateescape")
         return any(_has_words(file.decode(errors="surrogateescape"), text) for file in self._files if wanted in file)
@@ -163,16 +173,20 @@ def _has_words(text: str, words: str) -> bool:
 
 
 def _new_words(edit: Edit) -> set[str]:
-    """The identifiers that the code of a file did not have before."""
+    """The identifiers that the code of a file did not have before, apart from those of its language."""
     if (syntax := SYNTAXES.get(language_of(edit.path))) is None:
         return set(WORD.findall(edit.after)) - set(WORD.findall(edit.before))
     before, after = (set(WORD.findall(syntax.lexer.mask_literals(text))) for text in (edit.before, edit.after))
-    return after - before
+    return after - before - standard_names(language_of(edit.path), edit.after)
 
 
 def _unknown_texts(edit: Edit, tests: str, known: _Known) -> Iterator[Span]:
     """The longest runs of words in a file's new strings that the tests repeat, and that are not known."""
+    undone = Edit(edit.path, before=edit.after, after=edit.before)
+    removed = {_wording(edit.before[start:end]) for start, end in _new_strings(undone)} - {()}
     for start, end in _new_strings(edit):
+        # If only the punctuation or the placeholders of a message change, the tree has its words, but not its new form.
+        is_known = known.is_stated if _wording(edit.after[start:end]) in removed else known.has
         # A placeholder or an escape ends a run, because the tests have its value there.
         fixed = _PLACEHOLDER.sub(lambda found: "\0" * len(found[0]), edit.after[start:end])
         words = list(WORD.finditer(fixed))
@@ -183,9 +197,15 @@ def _unknown_texts(edit: Edit, tests: str, known: _Known) -> Iterator[Span]:
                 last += 1
             if last > first:
                 span = start + words[first].start(), start + words[last - 1].end()
-                if span[1] - span[0] >= _SHORTEST_TEXT and not known.has(edit.after[span[0] : span[1]]):
+                if span[1] - span[0] >= _SHORTEST_TEXT and not is_known(edit.after[span[0] : span[1]]):
                     yield span
             first = max(last, first + 1)
+
+
+def _wording(string: str) -> tuple[str, ...]:
+    """The words of a quoted message. A pattern, a key and a line of a language that has no lexer here have none."""
+    fixed = _PLACEHOLDER.sub(" ", string)
+    return tuple(WORD.findall(fixed)) if _MESSAGE.match(fixed) else ()
 
 
 def _new_strings(edit: Edit) -> Iterator[Span]:
