@@ -242,7 +242,8 @@ def _values_by_file(label: str, values: Mapping[str, Any]) -> str:
     groups: dict[str, list[str]] = {}
     first: dict[str, Any] = {}
     for path, value in values.items():
-        groups.setdefault(_key(value), []).append(path)
+        name = f"'{path}'" if " in " in path else path  # as in "MODEL in PROGRAM"
+        groups.setdefault(_key(value), []).append(name)
         first.setdefault(_key(value), value)
     return f"{label}: " + ", ".join(f"{_shown(first[key])} in {_listed(paths)}" for key, paths in groups.items())
 

@@ -82,7 +82,7 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
     if sample.episode is not None and outcome is Outcome.NO_CODE:
         yield (
             "the agent changed no editable file",
-            "read some episodes in the HTML report, or try another --agent-format",
+            "read some episodes in the HTML report; without an agent program, try another --agent-format",
         )
     if not sample.text or sample.text.isspace():
         yield "the answer is empty", "see whether the model's chat template, --prompt-style and --stop are right"

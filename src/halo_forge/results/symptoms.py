@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from halo_forge.answers.extract import is_only_reasoning, labelled_language
+from halo_forge.episode import Episode
 from halo_forge.thinking import THINK
 from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
@@ -90,7 +91,7 @@ class Symptoms:
                 self.thinking_opened.add(sample)
             elif verdict.passed and sample.finish_reason is not FinishReason.STOP:
                 self.passed_without_thinking.add(sample)
-        said = sample.text if sample.episode is None else repr(sample.episode.steps)  # many ways lead to one patch
+        said = sample.text if sample.episode is None else _replies(sample.episode)  # many ways lead to one patch
         text = hash(said) if said else None
         if self._texts.setdefault(problem.id, text) != text:
             self._texts[problem.id] = None
@@ -137,3 +138,8 @@ def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Langu
 def most_first(groups: Mapping[_Key, Affected]) -> list[tuple[_Key, Affected]]:
     """The items of `groups`, with the most affected samples first. Ties go by key, not by the order of judging."""
     return sorted(groups.items(), key=lambda item: (-item[1].samples, item[0]))
+
+
+def _replies(episode: Episode) -> str:
+    """What the model wrote in an episode, without what varies by itself: ids, token counts and the commands' output."""
+    return repr([(step.reasoning, step.text, [call.shown for call in step.calls]) for step in episode.steps])

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from rich.console import Console
 
+from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.problems.base import ProblemSet
 from halo_forge.report.terminal import render
 from halo_forge.result import Result
@@ -110,6 +111,16 @@ def test_problems_without_tests_are_named_only_among_others_that_have_some() -> 
 def test_a_test_that_cannot_fail_is_named(tests: str, is_idle: bool) -> None:
     problems = [*PROBLEMS[:9], Problem("p9", "p", Language.PYTHON, tests=tests)]
     assert kinds(result(all_right(), problems)) == ([("idle_tests", 1, 2)] if is_idle else [])
+
+
+@pytest.mark.parametrize(("commands", "is_suspect"), [(("date", "date"), True), (("date", "date -u"), False)])
+def test_episodes_are_the_same_if_the_model_wrote_the_same(commands: tuple[str, str], is_suspect: bool) -> None:
+    def episode(index: int) -> Episode:
+        step = Step("", (Call(f"call {index}", commands[index], f"output {index}"),), prompt_tokens=100 + index)
+        return Episode(AgentFormat.TOOLS, "", "", (step,), Ending.FINISHED)
+
+    samples = [judged(problem, index, episode=episode(index)) for problem in PROBLEMS for index in range(2)]
+    assert (("identical_samples", 10, 20) in kinds(result(samples))) == is_suspect
 
 
 def test_the_same_text_for_every_sample_is_suspect_only_where_samples_should_differ() -> None:

@@ -47,6 +47,7 @@ def test_each_shipped_program_says_how_to_install_it_and_is_in_the_help(on_path:
     [
         ("", "it needs a command"),
         ('command = ["a", "b"]', "as one string"),
+        ('command = "a"\nread = "b"', "read has to be a list"),
         ('command = "a"\nshell_tol = "b"', "there is no key 'shell_tol'.*shell_tool"),
         ('command = "a"\nenv = {A = 1}', "'A' in env has to be a string"),
         ('command = "a"\nfiles = {"/etc/passwd" = ""}', "has to be in the home directory"),

@@ -93,6 +93,8 @@ def _failure(model: _ScriptedModel, keys: Keys, done: Execution) -> str:
     if model.first is None:
         if "No such file" in printed or "not found" in printed:
             words += "; the sandbox shows only the programs in its key `needs` and the files in `read`"
+            if keys.read:
+                words += ", whose relative paths the command has to start with $HALO_FORGE_PROGRAM_DIR/"
         return f"it sent no valid request to the model ({how}); {words}"
     if model.result is not None:
         return f"a command did not write its file; the model was told: {_one_line(model.result)}"

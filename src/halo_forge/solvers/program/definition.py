@@ -96,6 +96,9 @@ def _checked(content: Mapping[str, object], option: str) -> Keys:
     command = content.get("command")
     if not isinstance(command, str) or not command.strip():
         raise UserError(f"{option}: it needs a command, as one string for bash; write command = '…'")
+    for key in ("needs", "read"):
+        if isinstance(content.get(key), str):
+            raise UserError(f"{option}: {key} has to be a list; put its value in [ ]")
     for key in ("env", "files"):
         table = content.get(key)
         for name, value in table.items() if isinstance(table, dict) else ():
