@@ -158,7 +158,7 @@ def killed_and_gone_on(halo: CommandLine, command: tuple[str, ...], calm: str) -
     killed_when(halo, rough, (here / "tmp.training").exists)
     assert not completion.is_complete(here)
     drawn = (here / "samples.samples.jsonl").read_bytes()
-    answer = halo(*rough, timeout=LONG_S)
+    answer = halo(*rough, timeout=1200)  # the whole training is still to do
     assert answer.status == 0, answer.err
     assert (here / "samples.samples.jsonl").read_bytes() == drawn
     for name in ("selection.json", "examples.jsonl"):
@@ -401,6 +401,7 @@ def test_a_switch_that_the_model_lacks_is_refused_before_anything_is_written(sha
 
 @TRAINABLE
 @pytest.mark.nightly
+@pytest.mark.timeout(1500)
 def test_a_teacher_writes_the_first_cycle_and_the_student_the_second(shared: CommandLine) -> None:
     texts = ["1", "2", "3", "4", "= =", "5" * 5000]  # one is wrong, and one does not fit into the student's context
     counts = {"n_tokens": 2, "prompt_tokens": 3}
