@@ -195,6 +195,13 @@ def test_a_broken_program_stops_the_run_with_its_own_words(halo: CommandLine, ol
     assert (answer.status, words in answer.complaint) == (2, True), answer.err
 
 
+def test_a_misspelt_variable_is_named_if_the_program_reaches_no_model(halo: CommandLine) -> None:
+    prepare(halo, ["a"], 'env = {CODER_HOME = "${HOME}", OPENAI_BASE_URL = "${OPENAI_URL}"}')
+    answer = play(halo, {})
+    assert answer.status == 2
+    assert answer.err.endswith("there is no variable OPENAI_URL (did you mean 'OPENAI_BASE_URL'?)\n")
+
+
 def test_the_plan_warns_of_a_long_first_request(halo: CommandLine) -> None:
     prepare(halo, ["a"])
     (halo.directory / "coder.toml").write_text(FILE.replace("tokens.", "word " * 16_000))

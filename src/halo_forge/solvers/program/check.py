@@ -8,14 +8,15 @@ from dataclasses import replace
 from msgspec import structs
 
 from halo_forge.episode import Ending
-from halo_forge.errors import ToolchainError
+from halo_forge.errors import ToolchainError, did_you_mean
 from halo_forge.models.messages import Prompt, Reply, Tool, ToolCall
 from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.agent.loop import Workspaces
 from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN
 from halo_forge.solvers.program.definition import Keys
-from halo_forge.solvers.program.launch import Launcher, shortened
+from halo_forge.solvers.program.launch import VARIABLES, Launcher, shortened
 from halo_forge.solvers.program.referee import Referee, Rules
+from halo_forge.solvers.program.relay import VARIABLE
 from halo_forge.types import Execution, FinishReason, JSONObject, Language, Problem
 
 WORKSPACE = "/workspace"
@@ -95,13 +96,21 @@ def _failure(model: _ScriptedModel, keys: Keys, done: Execution) -> str:
             words += "; the sandbox shows only the programs in its key `needs` and the files in `read`"
             if keys.read:
                 words += ", whose relative paths the command has to start with $HALO_FORGE_PROGRAM_DIR/"
-        return f"it sent no valid request to the model ({how}); {words}"
+        return f"it sent no valid request to the model ({how}); {words}{_misspelt_variable(keys)}"
     if model.result is not None:
         return f"a command did not write its file; the model was told: {_one_line(model.result)}"
     names = [tool.name for tool in model.first.tools]
     if keys.shell_tool not in names:
         return f"it offers no tool {keys.shell_tool}; set shell_tool to one of its tools ({', '.join(names) or 'none'})"
     return f"it did not run the model's command ({how}); {words}"
+
+
+def _misspelt_variable(keys: Keys) -> str:
+    """A hint at a ``${NAME}`` that resembles one of ours. It is no error by itself, because a file may be a script."""
+    for name in VARIABLE.findall("\n".join([*keys.env.values(), *keys.files.values()])):
+        if name not in (*VARIABLES, *keys.env) and (hint := did_you_mean(name, VARIABLES)):
+            return f"; there is no variable {name}{hint}"
+    return ""
 
 
 def _one_line(output: str) -> str:

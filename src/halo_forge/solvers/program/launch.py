@@ -19,6 +19,11 @@ from halo_forge.solvers.program.referee import Referee
 from halo_forge.types import Execution
 from halo_forge.verifiers.python.interpreter import own_interpreter
 
+VARIABLES = (
+    "HALO_FORGE_TASK", "HALO_FORGE_CONTEXT", "HALO_FORGE_MAX_TOKENS", "HALO_FORGE_PROGRAM_DIR",
+    "OPENAI_BASE_URL", "OPENAI_API_KEY", "ANTHROPIC_BASE_URL", "ANTHROPIC_API_KEY",
+)  # fmt: skip
+"""What the launcher and the relay add to the workspace's variables."""
 # No path of the relay has "python" in it, so that it survives a model's `pkill python`.
 _FOLDER = f"{WORKDIR}/.halo-forge"
 _START = f"exec {_FOLDER}/relay -I -S {_FOLDER}/relay.py {_FOLDER}"

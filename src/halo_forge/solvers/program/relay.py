@@ -17,6 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 
 SOCKET, LAUNCH, TASK, PROGRAMS = "socket", "launch.json", "task.txt", "bin"
+VARIABLE = re.compile(r"\$\{(\w+)\}")
 _MAX_ADDRESS_BYTES = 100
 _CHUNK_BYTES = 256 * 1024
 _SIGNALLED = 128  # as a shell reports a signal
@@ -43,7 +44,7 @@ def main(folder: Path) -> int:
 
 
 def _expanded(text: str, env: dict[str, str]) -> str:
-    return re.sub(r"\$\{(\w+)\}", lambda found: env.get(found[1], found[0]), text)
+    return VARIABLE.sub(lambda found: env.get(found[1], found[0]), text)
 
 
 def _accept(server: socket.socket, folder: Path) -> None:
