@@ -33,11 +33,11 @@ def test_llama_cpp_starts_with_the_settings_for_a_gpu(
     name: str, reuses_prompts: bool, small_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The real build gets those settings, finds no GPU, and calculates on the CPU."""
+    if name == "llama-server":
+        own_llama_server()  # first, because later tests get the build that it finds
     gpus = (Gpu("CUDA0", small_file.stat().st_size + 4 * 2**20),)
     monkeypatch.setattr(library, "gpus", lambda: gpus)
     monkeypatch.setattr(program, "listed_gpus", lambda listing: gpus)
-    if name == "llama-server":
-        own_llama_server()
     build = library.build() if name == "llamacpp" else program.build()
     settings = replace(SETTINGS, reuses_prompts=reuses_prompts)
     options = LlamaOptions(context=2048, threads=1)

@@ -159,23 +159,7 @@ def test_every_sample_comes_once_with_its_index_and_seed(opener: Opener) -> None
         assert sample.form is SampleForm.SOLUTION
 
 
-@pytest.mark.parametrize("engine", ["llama-server"])
-def test_with_a_users_build_a_seed_fixes_a_sample_that_is_drawn_alone(opener: Opener) -> None:
-    """In a batch, the timing of the other requests can change a token, which `ModelInfo.deterministic` says."""
-    requests = [GenerationRequest(problem, index, 1) for problem in PROBLEMS[:2] for index in range(3)]
-
-    def one_by_one(sampler: Sampler, order: list[GenerationRequest]) -> dict[tuple[str, int], str]:
-        return {key: text for request in order for key, text in texts(drawn(sampler, request)).items()}
-
-    sampler = opener(SETTINGS)
-    assert not sampler.info.deterministic
-    first = one_by_one(sampler, requests)
-    assert one_by_one(sampler, requests[::-1]) == first
-    assert len(set(first.values())) > 2  # the seeds do make a difference
-    assert one_by_one(opener(replace(SETTINGS, seed=4)), requests) != first
-
-
-@pytest.mark.parametrize("engine", [name for name in ("scripted", *REAL) if name != "llama-server"])
+@every_engine
 def test_a_sample_depends_on_its_seed_alone(opener: Opener) -> None:
     requests = [GenerationRequest(problem, 0, 3) for problem in PROBLEMS]
     sampler = opener(SETTINGS)
