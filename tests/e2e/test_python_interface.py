@@ -226,7 +226,9 @@ def test_in_a_notebook(halo: CommandLine) -> None:
     cells = [notebooks.v4.new_code_cell(cell) for cell in CELLS]
     notebooks.write(notebooks.v4.new_notebook(cells=cells), "n.ipynb")
     command = [sys.executable, "-c", "from nbclient.cli import main; main()", "n.ipynb", "--inplace"]
-    subprocess.run(command, check=True, env={**os.environ, "IPYTHONDIR": "ipython", "JUPYTER_RUNTIME_DIR": "jupyter"})
+    # Given a relative path, IPython makes temporary directories instead, and leaves them behind.
+    folders = {"IPYTHONDIR": os.path.abspath("ipython"), "JUPYTER_RUNTIME_DIR": os.path.abspath("jupyter")}
+    subprocess.run(command, check=True, env=os.environ | folders)
     first, second, third, fourth = (cell.outputs for cell in notebooks.read("n.ipynb", 4).cells)
     (progress,) = (output.data["text/html"] for output in first if output.output_type == "display_data")
     assert progress.startswith('<progress value="6" max="6"></progress> generated 6/6, judged 6/6')
