@@ -62,6 +62,7 @@ def test_a_former_name_is_the_same_thing(released: str, now: str) -> None:
     )
 
 
+@pytest.mark.slow
 def test_the_former_module_compare_does_not_hide_the_function() -> None:
     program = (
         "from halo_forge.compare import compare, obstacles; import halo_forge as hf; hf.compare('a.json', 'b.json')"

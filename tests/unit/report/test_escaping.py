@@ -106,6 +106,7 @@ def test_a_name_is_no_latex(name: str, cell: str) -> None:
     assert all(line.startswith("%") for line in latex.partition("\\begin")[0].splitlines())
 
 
+@pytest.mark.slow
 def test_a_figure_names_every_result() -> None:
     pytest.importorskip("matplotlib")
     names = ["_hidden", "$x^$", "模型", "long-" * 30]

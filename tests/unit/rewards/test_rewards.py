@@ -41,6 +41,7 @@ def said(text: str) -> list[dict[str, Any]]:
     return [{"role": "assistant", "content": text}]
 
 
+@pytest.mark.slow
 def test_text_and_chat_get_the_same_rewards() -> None:
     answers = [RIGHT, HALF, CUT]
     for completions in (answers, [said(answer) for answer in answers]):

@@ -174,6 +174,7 @@ def test_steps_verdicts_and_the_end_of_the_process_are_changes(tmp_path: Path) -
         assert data(server.url, "changes", run="x.json")["unjudged"][0]["letter"] == "S"
 
 
+@pytest.mark.slow
 def test_a_run_that_starts_over_is_read_again(folder: Path, tmp_path: Path) -> None:
     copy = Path(shutil.copytree(folder, tmp_path / "copy"))
     with viewing(copy) as server:
@@ -196,6 +197,7 @@ def test_runs_of_earlier_releases_and_of_raft_are_shown_and_a_damaged_one_is_nam
         assert {name: get(server.url, "page", run=name)[0] for name in names} == dict.fromkeys(names, 200)
 
 
+@pytest.mark.slow
 def test_the_command_prints_its_address_and_refuses_a_taken_port(folder: Path) -> None:
     command = [sys.executable, "-m", "halo_forge", "view"]
     with subprocess.Popen([*command, "--port", "0"], cwd=folder.parent, stdout=subprocess.PIPE, text=True) as server:
