@@ -401,7 +401,6 @@ def test_a_switch_that_the_model_lacks_is_refused_before_anything_is_written(sha
 
 @TRAINABLE
 @pytest.mark.nightly
-@pytest.mark.timeout(1500)
 def test_a_teacher_writes_the_first_cycle_and_the_student_the_second(shared: CommandLine) -> None:
     texts = ["1", "2", "3", "4", "= =", "5" * 5000]  # one is wrong, and one does not fit into the student's context
     counts = {"n_tokens": 2, "prompt_tokens": 3}

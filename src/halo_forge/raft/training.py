@@ -25,6 +25,7 @@ EXPLODED = 50.0  # times the median of the gradient norms so far
 MERGED_GAP = 0.05  # nats; with float32 the gap is a thousandth of this
 RISEN = 1.5  # times the initial loss: such a rise is not noise between batches
 _CONVERGED_LOSS = 0.01  # nats; below this loss the gradient may be 0
+_ORDINARY_NORM = 10.0  # no explosion, however small the median is; examples that a model knows make it tiny
 _MIN_NORMS_FOR_MEDIAN = 5  # number of norms before their median is meaningful
 _MOST_EPOCHS = 10  # limit for extra passes over the same examples that the user did not ask for
 
@@ -168,7 +169,7 @@ def check_step(norms: Sequence[float], loss: float) -> None:
     """Check the latest of all gradient norms so far, and the loss of the same step.
 
     Raises:
-        TrainingError: the norm is not finite, is far above the median, or is 0 although the loss is still high.
+        TrainingError: the norm is not finite, is large and far above the median, or is 0 at a high loss.
     """
     last = norms[-1]
     if not math.isfinite(last):
@@ -181,7 +182,7 @@ def check_step(norms: Sequence[float], loss: float) -> None:
     if len(norms) <= _MIN_NORMS_FOR_MEDIAN:
         return
     usual = median(norms[:-1])
-    if usual > 0 and last > EXPLODED * usual:
+    if usual > 0 and last > max(EXPLODED * usual, _ORDINARY_NORM):
         raise TrainingError(
             f"the gradient norm of step {len(norms)} is {last:.3g}, {last / usual:.0f} times the median; "
             "lower --learning-rate"

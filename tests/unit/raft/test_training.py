@@ -98,6 +98,13 @@ def test_norms_of_0_are_no_measure() -> None:
     check_step([0.0] * 6 + [0.3], 0.0)
 
 
+def test_an_ordinary_norm_after_tiny_ones_is_no_explosion() -> None:
+    norms = [0.02, 0.01, 0.04, 0.01, 0.15, 0.02, 0.51, 0.02, 0.92]
+    check_step([*norms, 2.56], 8.0)
+    with pytest.raises(TrainingError, match="step 10 is 11, 550 times the median"):
+        check_step([*norms, 11.0], 8.0)
+
+
 def test_a_model_that_learns_nothing_any_more() -> None:
     check_step([3.4, 769.3, 0.0], 0.0)  # there is nothing left to learn
     with pytest.raises(TrainingError, match=r"of step 3 is 0 at a loss of 10.8: .*; lower --learning-rate"):
