@@ -159,6 +159,11 @@ def test_every_sample_comes_once_with_its_index_and_seed(opener: Opener) -> None
         assert sample.form is SampleForm.SOLUTION
 
 
+@pytest.mark.parametrize("engine", ["llama-server"])
+def test_a_users_build_is_not_promised_to_be_deterministic(opener: Opener) -> None:
+    assert not opener(SETTINGS).info.deterministic
+
+
 @every_engine
 def test_a_sample_depends_on_its_seed_alone(opener: Opener) -> None:
     requests = [GenerationRequest(problem, 0, 3) for problem in PROBLEMS]
