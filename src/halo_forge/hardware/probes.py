@@ -21,7 +21,7 @@ import re
 import subprocess
 import sys
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -250,13 +250,15 @@ def gpus_of(nvml: Any) -> Sequence[Device]:
 
 def _nvidia_gpu(nvml: Any, index: int) -> Device:
     sources = (EnergySource.NVML_COUNTER, EnergySource.NVML_POWER)
+    info = DeviceInfo(DeviceKind.GPU, f"nvidia-{index}", f"NVIDIA GPU {index}", *sources)
     try:
         handle = nvml.nvmlDeviceGetHandleByIndex(index)
-        name, uuid = str(nvml.nvmlDeviceGetName(handle)), str(nvml.nvmlDeviceGetUUID(handle))
     except Exception as error:  # the GPU exists but is broken, which every reading will report
-        info = DeviceInfo(DeviceKind.GPU, f"nvidia-{index}", f"NVIDIA GPU {index}", *sources)
         return _BrokenGpu(info, describe_error(error))
-    return NvidiaGpu(nvml, handle, DeviceInfo(DeviceKind.GPU, uuid, name, *sources))
+    attempt = ValueReader()  # under WSL, some drivers give a name that is not UTF-8, and all readings work
+    name = attempt("name", lambda: str(nvml.nvmlDeviceGetName(handle)))
+    uuid = attempt("id", lambda: str(nvml.nvmlDeviceGetUUID(handle)))
+    return NvidiaGpu(nvml, handle, replace(info, id=uuid or info.id, name=name or info.name))
 
 
 @dataclass(frozen=True, slots=True)
@@ -273,15 +275,26 @@ class NvidiaGpu:
         return Reading(
             energy_j=attempt("energy_j", lambda: float(nvml.nvmlDeviceGetTotalEnergyConsumption(handle)) * _MILLI),
             power_w=attempt("power_w", lambda: float(nvml.nvmlDeviceGetPowerUsage(handle)) * _MILLI),
-            memory_bytes=attempt("memory_bytes", lambda: int(nvml.nvmlDeviceGetMemoryInfo(handle).used)),
+            memory_bytes=attempt("memory_bytes", self._used_bytes),
             busy_pct=attempt("busy_pct", lambda: float(nvml.nvmlDeviceGetUtilizationRates(handle).gpu)),
-            temperature_c=attempt(
-                "temperature_c", lambda: float(nvml.nvmlDeviceGetTemperature(handle, nvml.NVML_TEMPERATURE_GPU))
-            ),
+            temperature_c=attempt("temperature_c", self._temperature_c),
             pids=_pids(attempt, handle, nvml.nvmlDeviceGetComputeRunningProcesses),
             drawing=_pids(attempt, handle, nvml.nvmlDeviceGetGraphicsRunningProcesses),
             faults=attempt.faults,
         )
+
+    def _used_bytes(self) -> int:
+        memory = self.nvml.nvmlDeviceGetMemoryInfo(self.handle)
+        if memory.used > memory.total:
+            raise ValueError(f"the driver reported {memory.used} bytes in use, of {memory.total}")
+        return int(memory.used)
+
+    def _temperature_c(self) -> float:
+        sensor = self.nvml.NVML_TEMPERATURE_GPU
+        try:
+            return float(self.nvml.nvmlDeviceGetTemperature(self.handle, sensor))
+        except Exception:  # CUDA 14 removes that call, and older drivers lack this one
+            return float(self.nvml.nvmlDeviceGetTemperatureV(self.handle, sensor))
 
 
 def _pids(attempt: ValueReader, handle: Any, processes: Callable[[Any], Sequence[Any]]) -> frozenset[int]:
@@ -290,7 +303,7 @@ def _pids(attempt: ValueReader, handle: Any, processes: Callable[[Any], Sequence
 
 @dataclass(frozen=True, slots=True)
 class _BrokenGpu:
-    """A GPU that the driver counts but cannot identify."""
+    """A GPU that the driver counts but cannot open."""
 
     info: DeviceInfo
     why: str

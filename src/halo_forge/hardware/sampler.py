@@ -24,6 +24,7 @@ import psutil
 from halo_forge.hardware.probes import amd_gpus, cpu_packages, nvidia_gpus
 from halo_forge.hardware.session import (
     MAX_SLICES,
+    MAX_W,
     Device,
     DeviceKind,
     DeviceLog,
@@ -153,7 +154,6 @@ class _Sampler:
         self.store_at = now + max(_STORE_INTERVAL_S, _STORE_SHARE * (now - started), pause_s)
 
 
-_MAX_W = 3_000.0  # per device; a counter that implies more was reset
 _COUNTER_LAG_S = 1.0  # a counter may update this rarely, and then by everything that has accumulated
 _MAX_GAP_S = 30.0  # between two power readings; a longer gap cannot be interpolated
 
@@ -176,7 +176,7 @@ def energy_between(before: Reading, after: Reading, seconds: float, wraps_at_j: 
         if counted:
             return counted
     powers = [reading.power_w for reading in (before, after) if reading.power_w is not None]
-    if len(powers) == 2 and seconds <= _MAX_GAP_S and all(0 <= power_w <= _MAX_W for power_w in powers):
+    if len(powers) == 2 and seconds <= _MAX_GAP_S and all(0 <= power_w <= MAX_W for power_w in powers):
         return sum(powers) / 2 * seconds
     return None if _stands_still(before, after, seconds) else counted
 
@@ -187,7 +187,7 @@ def _stands_still(before: Reading, after: Reading, seconds: float) -> bool:
 
 
 def _counted(before_j: float, after_j: float, seconds: float, wraps_at_j: float | None) -> float | None:
-    most_j = _MAX_W * (seconds + _COUNTER_LAG_S)
+    most_j = MAX_W * (seconds + _COUNTER_LAG_S)
     if wraps_at_j is None:
         return after_j - before_j if 0 <= after_j - before_j <= most_j else None
     if seconds > _MAX_GAP_S and most_j > wraps_at_j:

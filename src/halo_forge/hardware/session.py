@@ -18,6 +18,7 @@ from halo_forge.types import JSONObject
 
 N = TypeVar("N", int, float)
 
+MAX_W = 3_000.0  # per device; a counter that implies more was reset
 MAX_SLICES = 512  # per session; beyond that, slices are merged in pairs
 
 
@@ -274,6 +275,10 @@ class NoDevices(Exception):
     """A probe found nothing to measure on this machine. The message is the reason for the result file."""
 
 
+# Drivers report a value that has wrapped around, or all bits set for "unknown". By attribute of `Reading`.
+_POSSIBLE = {"memory_bytes": (0, 2**44), "busy_pct": (0, 100), "temperature_c": (-100, 200), "power_w": (0, MAX_W)}
+
+
 class ValueReader:
     """Reads values one by one and records why one could not be read."""
 
@@ -286,6 +291,9 @@ class ValueReader:
             value = read()
             if isinstance(value, float) and not math.isfinite(value):
                 raise ValueError(f"{value} is no measurement")
+            low, high = _POSSIBLE.get(name, (-math.inf, math.inf))
+            if isinstance(value, int | float) and not low <= value <= high:
+                raise ValueError(f"the driver reported {value:g}, which is impossible")
             return value
         except Exception as error:  # drivers may raise anything
             self.faults[name] = describe_error(error)

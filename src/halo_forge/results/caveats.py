@@ -365,6 +365,13 @@ def _other_language(run: _JudgedRun) -> Iterator[Caveat]:
         yield _on_samples("other_language", found, what, advice)
 
 
+def _no_main(run: _JudgedRun) -> Iterator[Caveat]:
+    if (found := run.symptoms.no_main).samples:
+        what = f"{run.share(found)} did not compile to a program, because there is no main function"
+        advice = "ask for a whole program in the prompt, or give the problem 'tests' whose main calls the function"
+        yield _on_samples("no_main", found, what, advice)
+
+
 def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
     advice = "install it in the environment of --python"
     if "packages" not in run.result.run:
@@ -418,8 +425,8 @@ def _setting_refused(run: _JudgedRun) -> Iterator[Caveat]:
 def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if many samples failed for one reason, unless another caveat already names that reason."""
     failure, seen = run.result.common_failure, run.symptoms
-    named = (seen.prompt_too_long, seen.filtered, seen.only_reasoning, seen.cut_off, *seen.other_languages.values())
-    if failure is not None and all(found.samples < failure.samples for found in named):
+    named = (seen.prompt_too_long, seen.filtered, seen.only_reasoning, seen.cut_off, seen.no_main)
+    if failure is not None and all(one.samples < failure.samples for one in (*named, *seen.other_languages.values())):
         what = (
             f"{failure.samples} of {run.result.samples.total} samples failed for one reason, which is seldom the "
             f"model's skill: {failure.reason}"
@@ -450,6 +457,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _episodes_cut_short,
     _identical_samples,
     _other_language,
+    _no_main,
     _missing_package,
     _old_compiler,
     _compared_by_content,

@@ -14,7 +14,7 @@ from typing import TypeVar
 from halo_forge.answers.extract import is_only_reasoning, labelled_language
 from halo_forge.episode import Episode
 from halo_forge.thinking import THINK
-from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, TestStyle, Verdict
 from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
 
 _Key = TypeVar("_Key")
@@ -24,6 +24,11 @@ _MISSING_MODULE = re.compile(
     r"([^'.`]+)['`]|ImportError: (\w+) is required for ",  # pandas has words of its own for what it imports late
     re.MULTILINE,
 )
+# The words of the linkers of C and C++, and of the compilers of Rust, Go and C#.
+_NO_MAIN = re.compile(
+    r"undefined (reference to `|symbol: )(main|WinMain)\b|error\[E0601\]|function main is undeclared|error CS5001"
+)
+_WHOLE_PROGRAMS = (TestStyle.COMPILE, TestStyle.OUTPUT, TestStyle.CHECKER, TestStyle.INTERACTIVE)
 _MAX_REFUSALS = 100  # different ones that are counted; a server's words may have the id of the request
 # An interpreter notices a program in another language only at run time.
 _OF_ANOTHER_LANGUAGE = (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.RUNTIME_ERROR)
@@ -58,6 +63,8 @@ class Symptoms:
     """the same samples, by the server's words"""
     only_reasoning: Affected = field(default_factory=Affected)
     cut_off: Affected = field(default_factory=Affected)
+    no_main: Affected = field(default_factory=Affected)
+    """samples that define functions, where a whole program is needed"""
     thinking_opened: Affected = field(default_factory=Affected)
     """samples that close a thinking block without opening one, which means that the chat template opened it"""
     passed_without_thinking: Affected = field(default_factory=Affected)
@@ -124,7 +131,11 @@ class Symptoms:
             return self.other_languages[problem.language, language]
         if Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
             return None  # a higher token limit would not help
-        return self.cut_off if sample.finish_reason is FinishReason.LENGTH else None
+        if sample.finish_reason is FinishReason.LENGTH:
+            return self.cut_off
+        is_program = problem.test_style in _WHOLE_PROGRAMS
+        lacks_main = verdict.outcome is Outcome.COMPILE_ERROR and _NO_MAIN.search(verdict.detail)
+        return self.no_main if is_program and lacks_main else None
 
 
 def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Language | None:

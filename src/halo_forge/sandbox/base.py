@@ -95,6 +95,8 @@ class ResourceLimits:
         tmp_mb: capacity of `WORKDIR`.
         processes: maximum number of processes and threads at the same time.
         wall_limit_s: the limit on elapsed time. If it is ``None``, the limit follows from `cpu_s`; see `wall_s`.
+        has_shadow_memory: whether the program reserves terabytes, as a sanitizer does. Only resident memory is limited
+            then.
     """
 
     cpu_s: float
@@ -106,6 +108,7 @@ class ResourceLimits:
     address_space: bool = True
     stack_mb: int = 8
     wall_limit_s: float | None = None
+    has_shadow_memory: bool = False
 
     @property
     def wall_s(self) -> float:

@@ -148,7 +148,9 @@ def rlimits(limits: ResourceLimits, processes: int) -> tuple[tuple[str, int, int
     stack = limits.stack_mb * MEBIBYTE
     wanted = {"fsize": limits.file_mb * MEBIBYTE, "nproc": processes}
     wanted |= {"nofile": _MAX_OPEN_FILES, "core": 0, "memlock": 0, "msgqueue": 0}
-    wanted |= {"data": memory, "as": memory} if limits.address_space else {"data": memory + limits.processes * stack}
+    if not limits.has_shadow_memory:
+        wanted["data"] = memory if limits.address_space else memory + limits.processes * stack
+        wanted |= {"as": memory} if limits.address_space else {}
     return (
         _rlimit("cpu", cpu, cpu + 1),
         _rlimit("stack", stack, resource.RLIM_INFINITY),  # programs may raise it themselves, as usual

@@ -23,7 +23,7 @@ from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_FD, Command, ResourceLimits, ThreadCancel
 from halo_forge.tasks.opening import open_judge
 from halo_forge.types import Execution, KilledBy, Language, LimitOverrides, Problem
-from halo_forge.verifiers.compiled import CompiledVerifier, CompileError, run_command
+from halo_forge.verifiers.compiled import CompiledVerifier, CompileError, run_command, run_limits
 from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.python.shipped import ARCHIVE
 from halo_forge.verifiers.registry import AutoVerifier
@@ -178,7 +178,7 @@ class Programs:
         source = spec.complete(program.code)
         names, files = spec.names_for(source), dict(program.files)
         files[names.source] = source.encode("utf-8", "replace")
-        limits = self._context.run_limits(problem, source, address_space=spec.address_space, stack_mb=spec.stack_mb)
+        limits = run_limits(self._context, spec, problem, source)
         wall_s = None
         if spec.product:
             compiling = replace(self._context, limits=replace(self._context.limits, compile_cpu_s=program.compile_s))

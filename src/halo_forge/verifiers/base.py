@@ -42,6 +42,7 @@ _OUT_OF_MEMORY = (
     b"memory allocation of",
     b"buffer allocation failed",
     b"error='Not enough space'",
+    b"runtime.(*spanQueue).tryDrain(",  # where the garbage collector of Go 1.26 crashes if it gets no memory
 )
 _STACK_OVERFLOW = (
     b"StackOverflowError",

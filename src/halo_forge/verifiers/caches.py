@@ -65,14 +65,14 @@ class HeaderCache:
     def of(cls, toolchain: Toolchain, template: Command, context: JudgeContext) -> HeaderCache | None:
         """The cache of a language; ``None`` if it is not supported, switched off, or unsafe with the flags."""
         spec, headers = toolchain.spec, toolchain.spec.headers
-        flags = context.flags(spec.flags)
+        flags = (*spec.flags, *spec.libraries)
         if not speedups_enabled() or headers is None:
             return None
         if any(not re.fullmatch(headers.flags, flag) or may_affect_linker(os.fsencode(flag)) for flag in flags):
             return None
         is_warm = not toolchain.warm.is_relative_to(NO_DIRECTORY)
         expand, precompile, fast_args = (
-            tuple(toolchain.argv(arguments, Names(PREFIX_HEADER), template.limits, flags))
+            tuple(toolchain.argv(arguments, Names(PREFIX_HEADER), template.limits))
             for arguments in (headers.expand, headers.precompile, headers.fast_args if is_warm else ())
         )
         compiler = os.stat(toolchain.tools[spec.compiler])

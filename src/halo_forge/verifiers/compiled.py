@@ -84,6 +84,7 @@ class CompiledVerifier:
         versions: dict[str, str] = {}
         for language in sorted(languages & self.languages):
             spec = self.specs[language].installed()
+            spec = spec.configured(self.context.flags(spec.flags))
             toolchain = self._toolchains[language] = self._with_warm_files(Toolchain.find(spec))
             self._self_test(spec)
             cache = HeaderCache.of(toolchain, self._compile_command(toolchain, spec.names_for(""), {}), self.context)
@@ -129,9 +130,7 @@ class CompiledVerifier:
             program = Program(source, toolchain.spec.names_for(source))
             stdin = problem.cases[0].stdin if problem.cases and toolchain.spec.run and not is_interactive else None
         spec = toolchain.spec
-        limits = self.context.run_limits(
-            problem, program.source, address_space=spec.address_space, stack_mb=spec.stack_mb
-        )
+        limits = run_limits(self.context, spec, problem, program.source)
         try:
             run, files, verdict.warned = self._build(toolchain, program, stdin, limits)
         except CompileError as error:
@@ -224,8 +223,7 @@ class CompiledVerifier:
         def run(stdin: str) -> Execution:
             return first.pop() if first else self.context.run(run_command(toolchain, names, files, stdin, limits))
 
-        has_flags = bool(self.context.flags(toolchain.spec.flags))
-        if toolchain.spec.parses_before_running and stdin is not None and not has_flags:
+        if toolchain.spec.parses_before_running and stdin is not None and not toolchain.spec.flags:
             first.append(run(stdin))
         if not first or first[0].killed_by is not None or first[0].exit_code != 0:
             files, warned = self.compile(toolchain, names, files)
@@ -267,7 +265,7 @@ class CompiledVerifier:
         cache, source = self.header_cache(toolchain.spec.language), command.files[names.source]
         if cache is None or may_affect_linker(source):
             return None
-        compiler, *arguments = self._compiler_call(toolchain, names, command.limits)
+        compiler, *arguments = toolchain.argv(toolchain.spec.compile, names, command.limits)
         with cache.lease(leading_includes(source)) as directory:
             if directory is None and not cache.fast_args:
                 return None
@@ -301,7 +299,7 @@ class CompiledVerifier:
         spec = toolchain.spec
         limits = self.context.compile_limits(address_space=False)  # linkers have threads
         script = _RETURN_DIRECTORY if spec.product.endswith("/") else _RETURN_FILE if spec.product else _CALL
-        call = self._compiler_call(toolchain, names, limits)
+        call = toolchain.argv(spec.compile, names, limits)
         return Command(
             argv=("/bin/sh", "-c", script, "compile", RESULT_FD, spec.product, *call),
             limits=limits,
@@ -311,8 +309,11 @@ class CompiledVerifier:
             env=toolchain.env(spec.compile_env, names, limits),
         )
 
-    def _compiler_call(self, toolchain: Toolchain, names: Names, limits: ResourceLimits) -> list[str]:
-        return toolchain.argv(toolchain.spec.compile, names, limits, self.context.flags(toolchain.spec.flags))
+
+def run_limits(context: JudgeContext, spec: CompiledLanguage, problem: Problem, source: str) -> ResourceLimits:
+    """The limits for a program of this toolchain that answers `problem`."""
+    limits = context.run_limits(problem, source, address_space=spec.address_space, stack_mb=spec.stack_mb)
+    return replace(limits, has_shadow_memory=spec.has_shadow_memory)
 
 
 def run_command(
@@ -320,7 +321,7 @@ def run_command(
 ) -> Command:
     """The command that runs a program with an input; `files` are those that `CompiledVerifier.compile` returned."""
     spec = toolchain.spec
-    argv = toolchain.argv(spec.run, names, limits, flags=())
+    argv = toolchain.argv(spec.run, names, limits)
     if _ARCHIVE in files:
         argv = ["/bin/sh", "-c", _UNPACK_AND_RUN, "run", *argv]
     needs_tools = spec.run[0].startswith("{")
@@ -329,7 +330,7 @@ def run_command(
         limits=limits,
         files=files,
         stdin=stdin.encode("utf-8", "surrogatepass"),
-        read_only=toolchain.read_only if needs_tools else (),
+        read_only=toolchain.read_only if needs_tools else spec.run_directories,
         env=toolchain.env(spec.run_env, names, limits),
     )
 

@@ -66,7 +66,8 @@ class CompiledLanguage:
 
     A command is a tuple of arguments, which may contain placeholders. ``{NAME}`` is the path of the tool NAME.
     ``{source}`` and ``{main}`` are the names that `names` returns. ``{heap_mb}`` is the limit for the heap, and
-    ``{warm}`` is the directory that `warm` produced. The argument ``{flags}`` is replaced by all compiler flags.
+    ``{warm}`` is the directory that `warm` produced. The arguments ``{flags}`` and ``{libraries}`` are replaced by
+    all of those.
 
     Attributes:
         names: the name of the source file, or a function that returns the `Names` that a source requires.
@@ -80,6 +81,10 @@ class CompiledLanguage:
         self_test: a program that prints ``ready``.
         tests: how an answer and tests become one program.
         flags: the default flags; --compile-flags replaces all of them.
+        with_flags: returns the toolchain for the user's flags, if they change more than `flags`.
+        libraries: the flags for the linker, which ignores a library that precedes the source.
+        compile_directories, run_directories: the host's directories that the flags name.
+        has_shadow_memory: see `ResourceLimits`.
         compile_env, run_env: environment variables, with the same placeholders as commands.
         warm: how to build files that speed up every compile.
         headers: how to precompile the includes at the start of a source, if the compiler supports it.
@@ -102,6 +107,11 @@ class CompiledLanguage:
     run: tuple[str, ...] = ("./program",)
     complete: Callable[[str], str] = str
     flags: tuple[str, ...] = ()
+    with_flags: Callable[[CompiledLanguage, tuple[str, ...]], CompiledLanguage] | None = None
+    libraries: tuple[str, ...] = ()
+    compile_directories: tuple[Path, ...] = ()
+    run_directories: tuple[Path, ...] = ()
+    has_shadow_memory: bool = False
     compile_env: Mapping[str, str] = field(default_factory=dict)
     run_env: Mapping[str, str] = field(default_factory=dict)
     warm: Warm | None = None
@@ -124,6 +134,10 @@ class CompiledLanguage:
                 find_tool(self.preferred.tools[0])
                 return self.preferred
         return self
+
+    def configured(self, flags: tuple[str, ...]) -> CompiledLanguage:
+        """The toolchain with these compiler flags."""
+        return replace(self, flags=flags) if self.with_flags is None else self.with_flags(self, flags)
 
     def names_for(self, source: str) -> Names:
         return Names(self.names) if isinstance(self.names, str) else self.names(source)
@@ -149,18 +163,20 @@ class Toolchain:
         """Find the tools of a language."""
         tools = {tool.name: find_tool(tool) for tool in spec.tools}
         versions = {tool.name: version_of(tool, tools[tool.name]) for tool in spec.tools}
-        return cls(spec, tools, versions, tuple(dict.fromkeys(_directories(spec, tools.values()))))
+        directories = (*_directories(spec, tools.values()), *spec.compile_directories)
+        return cls(spec, tools, versions, tuple(dict.fromkeys(directories)))
 
     def for_tests(self) -> Toolchain:
         """A copy of this toolchain that uses the commands for programs that include their tests."""
         spec, tests = self.spec, self.spec.tests
         return replace(self, spec=replace(spec, compile=tests.compile or spec.compile, run=tests.run or spec.run))
 
-    def argv(self, template: Iterable[str], names: Names, limits: ResourceLimits, flags: tuple[str, ...]) -> list[str]:
+    def argv(self, template: Iterable[str], names: Names, limits: ResourceLimits) -> list[str]:
         """A command with its placeholders replaced."""
+        lists = {"{flags}": self.spec.flags, "{libraries}": self.spec.libraries}
         argv: list[str] = []
         for text in template:
-            argv += flags if text == "{flags}" else [self._format(text, names, limits)]
+            argv += lists[text] if text in lists else [self._format(text, names, limits)]
         return argv
 
     def env(self, env: Mapping[str, str], names: Names, limits: ResourceLimits) -> dict[str, str]:

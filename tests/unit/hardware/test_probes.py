@@ -6,6 +6,7 @@ import os
 import shutil
 import tempfile
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -222,6 +223,41 @@ def test_nvml_gpu_that_is_lost_from_the_start() -> None:
     session = Lost(recording.names, recording.moments).played()
     assert [known_s(session, device) for device in (0, 1)] == [120, 0]
     assert session.devices[1].faults == {"read": "GPU is lost"}
+
+
+@pytest.mark.parametrize(
+    ("function", "answer", "unknown"),
+    [
+        ("nvmlDeviceGetMemoryInfo", {"total": 24 * GIB, "used": 2**64 - 3 * 2**20}, "memory_bytes"),
+        ("nvmlDeviceGetMemoryInfo", {"total": 24 * GIB, "used": 25 * GIB}, "memory_bytes"),
+        ("nvmlDeviceGetUtilizationRates", {"gpu": 2**32 - 1}, "busy_pct"),
+        ("nvmlDeviceGetTemperature", 65535, "temperature_c"),
+        ("nvmlDeviceGetPowerUsage", 2**32 - 1, "power_w"),
+    ],
+)
+def test_an_impossible_value_is_unknown_and_the_others_stay(function: str, answer: Any, unknown: str) -> None:
+    recording, _ = Recording.of("two_gpus.jsonl")
+    gpu = gpus_of(recording)[0]
+    before = gpu.read()
+    recording.moments[0]["gpus"][0][function] = answer
+    after = gpu.read()
+    assert "the driver reported" in after.faults[unknown]
+    assert after == replace(before, **{unknown: None}, faults=after.faults)
+
+
+def test_a_gpu_without_a_readable_name_and_the_old_temperature_call_is_measured() -> None:
+    class Nameless(Recording):
+        def nvmlDeviceGetName(self, handle: int) -> str:
+            return b"\xf8".decode()
+
+    recording, _ = Recording.of("two_gpus.jsonl")
+    recording.moments[0]["gpus"][0] |= {
+        "nvmlDeviceGetTemperature": {"error": "Function Not Found"},
+        "nvmlDeviceGetTemperatureV": 51,
+    }
+    gpu = gpus_of(Nameless(recording.names, recording.moments))[0]
+    assert (gpu.info.id, gpu.info.name) == ("GPU-0", "NVIDIA GPU 0")
+    assert (gpu.read().power_w, gpu.read().temperature_c) == (20.0, 51.0)
 
 
 def test_the_binding_has_what_is_asked_of_it() -> None:

@@ -168,3 +168,12 @@ def test_a_comparison_that_differs_from_the_original_is_named() -> None:
         Problem("text", "p", Language.CSHARP, tests='Debug.Assert(F().Equals(("a")));'),
     ]
     assert kinds(result(all_right(problems), problems)) == [("compared_by_content", 1, 2)]
+
+
+def test_functions_without_a_main_get_advice_in_place_of_the_linkers_words() -> None:
+    detail = "/usr/bin/ld: Scrt1.o: in function `_start':\n(.text+0x17): undefined reference to `main'"
+    found = result([judged(problem, 0, Outcome.COMPILE_ERROR, detail) for problem in PROBLEMS])
+    assert kinds(found) == [("no_main", 10, 10)]
+    assert "ask for a whole program in the prompt" in shown(found)
+    other = detail.replace("`main'", "`main_loop()'")
+    assert "no_main" not in str(kinds(result([judged(PROBLEMS[0], 0, Outcome.COMPILE_ERROR, other)])))

@@ -20,6 +20,7 @@ from halo_forge.verifiers.headers import PREFIX_HEADER, TWICE, Headers
 from halo_forge.verifiers.joining import JoinedTests, Names, Parts, Program, prompt_imports
 from halo_forge.verifiers.joining.braces import C_FAMILY
 from halo_forge.verifiers.joining.declarations import identifiers
+from halo_forge.verifiers.languages.c_flags import with_flags
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool, Warm
 
 FAILED_ASSERTION = re.compile(rb"Assertion [`'].* failed")
@@ -201,8 +202,9 @@ GCC = CompiledLanguage(
     language=Language.C,
     names="main.c",
     tools=(Tool("gcc", "apt install gcc libc6-dev"),),
-    compile=("{gcc}", ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "-lm"),
+    compile=("{gcc}", ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "{libraries}", "-lm"),
     flags=("-w", "-O2"),
+    with_flags=with_flags,
     compile_env=MALLOC_ENV,
     headers=Headers(
         flags=rf"{KNOWN_FLAGS}|-std=(c|gnu)(99|11|17|18|2x|23)",
@@ -219,14 +221,14 @@ GCC = CompiledLanguage(
 CLANG = replace(
     GCC,
     tools=(Tool("clang", "apt install clang"),),
-    compile=("{clang}", ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "-lm"),
+    compile=("{clang}", ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "{libraries}", "-lm"),
     headers=None,
     warm=None,
 )
 MINGW = replace(
     GCC,
     tools=(Tool("x86_64-w64-mingw32-gcc", "apt install gcc-mingw-w64-x86-64"),),
-    compile=("{x86_64-w64-mingw32-gcc}", ONLINE_JUDGE, "{flags}", "-o", "program.exe", "{source}", "-lm"),
+    compile=("{x86_64-w64-mingw32-gcc}", ONLINE_JUDGE, "{flags}", "-o", "program.exe", "{source}", "{libraries}", "-lm"),
     headers=None,
     warm=None,
     product="",

@@ -7,14 +7,16 @@ from halo_forge.types import Language
 from halo_forge.verifiers.headers import PREFIX_HEADER, TWICE, Headers
 from halo_forge.verifiers.joining import JoinedTests
 from halo_forge.verifiers.languages import c
+from halo_forge.verifiers.languages.c_flags import with_flags
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 
 GCC = CompiledLanguage(
     language=Language.CPP,
     names="main.cpp",
     tools=(Tool("g++", "apt install g++"),),
-    compile=("{g++}", c.ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "-pthread"),
+    compile=("{g++}", c.ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "{libraries}", "-pthread"),
     flags=("-w", "-O2", "-std=gnu++17"),
+    with_flags=with_flags,
     compile_env=c.MALLOC_ENV,
     headers=Headers(
         flags=rf"{c.KNOWN_FLAGS}|-std=(c|gnu)\+\+\w\w",
@@ -31,14 +33,14 @@ GCC = CompiledLanguage(
 CLANG = replace(
     GCC,
     tools=(Tool("clang++", "apt install clang"),),
-    compile=("{clang++}", c.ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "-pthread"),
+    compile=("{clang++}", c.ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "{libraries}", "-pthread"),
     headers=None,
     warm=None,
 )
 MINGW = replace(
     GCC,
     tools=(Tool("x86_64-w64-mingw32-g++", "apt install g++-mingw-w64-x86-64"),),
-    compile=("{x86_64-w64-mingw32-g++}", c.ONLINE_JUDGE, "{flags}", "-static", "-o", "program.exe", "{source}"),
+    compile=("{x86_64-w64-mingw32-g++}", c.ONLINE_JUDGE, "{flags}", "-static", "-o", "program.exe", "{source}", "{libraries}"),
     headers=None,
     warm=None,
     product="",

@@ -97,16 +97,16 @@ def _start_command(context: JudgeContext, checker: Checker, limits: ResourceLimi
         return Command((f"./{checker.main}",), limits, files)
     toolchain = _toolchain(language)
     spec, source = toolchain.spec, checker.files[checker.main]
-    names, flags = spec.names_for(source), spec.flags
+    names = spec.names_for(source)
     if language in _C_FAMILY:
         others = (name for name in sorted(files) if _language_of(name) in _C_FAMILY and name != checker.main)
         included = "".join(checker.files.values())
         source += "".join(f'\n#include "{name}"' for name in others if f'"{name}"' not in included)
-        flags += ("-I.",)
+        toolchain = replace(toolchain, spec=replace(spec, flags=(*spec.flags, "-I.")))
     files[names.source] = spec.complete(source).encode("utf-8", "replace")
     if spec.product:
         compiler = Command(
-            tuple(toolchain.argv(spec.compile, names, limits, flags)),
+            tuple(toolchain.argv(spec.compile, names, limits)),
             limits,
             files,
             read_only=toolchain.read_only,
@@ -114,7 +114,7 @@ def _start_command(context: JudgeContext, checker: Checker, limits: ResourceLimi
         )
         data_files = {name: files[name] for name in checker.files if _language_of(name) is None}
         files = {**data_files, **_build(context, compiler, spec.product, repr(toolchain.versions))}
-    argv = tuple(toolchain.argv(spec.run, names, limits, ()))
+    argv = tuple(toolchain.argv(spec.run, names, limits))
     return Command(argv, limits, files, read_only=toolchain.read_only, env=toolchain.env(spec.run_env, names, limits))
 
 

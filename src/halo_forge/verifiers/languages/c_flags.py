@@ -1,0 +1,88 @@
+"""Adapts a C or C++ toolchain to the user's ``--compile-flags``, so that they work as they do in a Makefile.
+
+Libraries follow the source, the sandbox shows the files that the flags name, and sanitizers get the room they need.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from halo_forge.verifiers.python.shipped import VISIBLE_INSIDE, refuse_home
+from halo_forge.verifiers.toolchain import CompiledLanguage
+
+_HEADER_OPTIONS = ("-I", "-isystem", "-iquote", "-idirafter", "-include")
+_LINKER_OPTIONS = ("-L", "-l", "-Xlinker", "-Wl,")
+_LIBRARY_EXTENSIONS = {".a", ".o", ".so"}
+# These reserve terabytes of address space, of which they use little.
+_WITH_SHADOW_MEMORY = {"address", "hwaddress", "leak", "memory", "thread"}
+# The leak check stops the program's threads with ptrace, which the sandbox bans. The default quarantine of 256 MB would
+# count against the memory limit.
+_SANITIZER_ENV = {
+    "ASAN_OPTIONS": "detect_leaks=0:allocator_may_return_null=1:quarantine_size_mb=16",
+    "LSAN_OPTIONS": "detect_leaks=0",
+    "UBSAN_OPTIONS": "halt_on_error=1",  # by default it only prints, and the program would pass
+}
+
+
+def with_flags(spec: CompiledLanguage, given: tuple[str, ...]) -> CompiledLanguage:
+    """The toolchain with the user's flags.
+
+    Raises:
+        ToolchainError: a flag names a directory that programs must not see.
+    """
+    flags: list[str] = []
+    libraries: list[str] = []
+    header_paths: list[Path] = []
+    library_paths: list[Path] = []
+    for option, value in _options(given):
+        is_for_linker = option in _LINKER_OPTIONS or (not option and _is_library(value))
+        names_path = option in (*_HEADER_OPTIONS, "-L") or (not option and is_for_linker)
+        if names_path and (path := _host_path(value)) is not None:
+            value = str(path)
+            directory = path if path.is_dir() else path.parent
+            refuse_home(path, directory)
+            (library_paths if is_for_linker else header_paths).append(directory)
+        words = [option, value] if option == "-Xlinker" else [option + value]
+        (libraries if is_for_linker else flags).extend(words)
+
+    sanitizers = {name for flag in flags if flag.startswith("-fsanitize=") for name in flag.split("=")[1].split(",")}
+    run_env = dict(spec.run_env) | (_SANITIZER_ENV if sanitizers else {})
+    if library_paths:  # the values are templates
+        run_env["LD_LIBRARY_PATH"] = ":".join(map(str, library_paths)).replace("{", "{{").replace("}", "}}")
+    return replace(
+        spec,
+        flags=tuple(flags),
+        libraries=tuple(libraries),
+        compile_directories=_outside_system((*header_paths, *library_paths)),
+        run_directories=_outside_system(library_paths),
+        run_env=run_env,
+        has_shadow_memory=not sanitizers.isdisjoint(_WITH_SHADOW_MEMORY),
+    )
+
+
+def _options(words: Sequence[str]) -> Iterator[tuple[str, str]]:
+    """Each flag as its option and its value, whether or not a space separates them. Other flags have no option."""
+    remaining = iter(words)
+    for word in remaining:
+        option = next((known for known in (*_HEADER_OPTIONS, *_LINKER_OPTIONS) if word.startswith(known)), "")
+        yield option, word.removeprefix(option) or (next(remaining, "") if option else "")
+
+
+def _is_library(word: str) -> bool:
+    """Whether a word is a file for the linker, such as ``libz.so.1``."""
+    return not word.startswith("-") and not _LIBRARY_EXTENSIONS.isdisjoint(Path(word).suffixes)
+
+
+def _host_path(name: str) -> Path | None:
+    """The real path of a file or directory on this machine; ``None`` if there is none.
+
+    ``.`` stays the program's own directory. The user's working directory probably has the expected outputs.
+    """
+    return Path(os.path.realpath(name)) if os.path.normpath(name) != "." and os.path.exists(name) else None
+
+
+def _outside_system(directories: Sequence[Path]) -> tuple[Path, ...]:
+    return tuple(dict.fromkeys(path for path in directories if not path.is_relative_to(VISIBLE_INSIDE)))
