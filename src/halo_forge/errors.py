@@ -18,6 +18,7 @@
     ├── PhaseFailed            a phase of training did not get all its samples: exit status 3
     ├── SuiteFailed            no run of a suite has a result: exit status 3
     ├── RunKilled              the process of a run ended without a result: exit status 3
+    ├── ChildHung              a child process stopped working; its caller names it in another error
     ├── EngineError            a model engine failed during generation: exit status 3
     ├── JudgeError             a sample could not be judged; becomes Outcome.JUDGE_ERROR
     └── Cancelled              the user stopped the run: exit status 130
@@ -109,6 +110,10 @@ class RunKilled(HaloForgeError):
     """The process that executed a run ended without a result. Finished work is kept."""
 
 
+class ChildHung(HaloForgeError):
+    """A child process stopped working, and was killed. The message has no subject; the caller adds it."""
+
+
 class EngineError(HaloForgeError):
     """The engine failed on a request. Everything generated before is kept."""
 
@@ -127,9 +132,14 @@ def last_line(output: bytes) -> str:
 
 
 def first_line(error: BaseException) -> str:
-    """The first line of a third-party exception's message, or its type if the message is empty."""
+    """The first line of a third-party exception's message, or its type if the message is empty.
+
+    A line that ends with a colon only announces the reason, so the next one is added.
+    """
     lines = [line.strip() for line in str(error).splitlines() if line.strip()]
-    return lines[0] if lines else type(error).__name__
+    if not lines:
+        return type(error).__name__
+    return " ".join(lines[:2]) if lines[0].endswith(":") else lines[0]
 
 
 def require_linux() -> None:
@@ -142,12 +152,17 @@ def require_linux() -> None:
 
 
 def pip_install(*arguments: str) -> str:
-    """The ``pip install`` command for a message, quoted for a shell. It names the Python that runs halo-forge.
+    """The ``pip install`` command for a message; see `pip_command`."""
+    return pip_command("install", *arguments)
+
+
+def pip_command(*arguments: str) -> str:
+    """A command of pip for a message, quoted for a shell. It names the Python that runs halo-forge.
 
     That Python may differ from the one that the shell finds.
     """
     python = min(sys.executable, os.path.relpath(sys.executable), key=len)
-    return shlex.join([python, "-m", "pip", "install", *arguments])
+    return shlex.join([python, "-m", "pip", *arguments])
 
 
 MAX_QUOTED_CHARS = 60

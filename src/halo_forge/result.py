@@ -230,6 +230,8 @@ class Timing(_ResultModel):
     """null if the samples came from a file"""
     verification_time: Amount | None = None
     """from the first to the last verdict"""
+    load_time: Amount | None = _omitted_if_none()
+    """starting the engine and loading the model, which is in no other figure; only if halo-forge loaded one"""
 
 
 class Cost(_ResultModel):

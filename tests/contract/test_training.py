@@ -458,6 +458,11 @@ class Watcher:
     def stage(self, title: str) -> None:
         self.stages.append(title)
 
+    note = stage
+
+    def ended(self) -> None:
+        self.stages.append("ended")
+
 
 Train = Callable[[TrainSettings, list[Example]], tuple[CyclePaths, Watcher]]
 

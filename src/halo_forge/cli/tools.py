@@ -8,22 +8,20 @@ from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass
 from functools import partial
-from importlib.metadata import version
 
 from rich.text import Text
 
 from halo_forge import __version__
 from halo_forge.cli.commands import Options
+from halo_forge.cli.doctor_engines import DoctorLine, engine_lines
 from halo_forge.cli.terminal import out
 from halo_forge.cli.verbs.benchmark import FIRST_RUN
 from halo_forge.cli.verbs.tools import DoctorOptions
 from halo_forge.dependencies import store
-from halo_forge.errors import EngineUnfit, SandboxError, ToolchainError, pip_install
+from halo_forge.errors import SandboxError, ToolchainError, UserError
 from halo_forge.judge.client import default_workers
 from halo_forge.languages import Language
 from halo_forge.models.built_in import MODELS, cached
-from halo_forge.models.registry import EXTRAS, missing_for
-from halo_forge.raft.phases import missing_packages
 from halo_forge.report.terminal import plain_table
 from halo_forge.sandbox.confined.sandbox import Gap
 from halo_forge.sandbox.registry import sandbox_advice
@@ -52,21 +50,6 @@ class VerifierCheck:
     language: str
     tools: tuple[str, ...] = ()
     error: str | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class DoctorLine:
-    """A line in the output of `doctor`.
-
-    Attributes:
-        shown: the version, or what is wrong.
-        fix: how to fix it.
-    """
-
-    what: str
-    shown: str
-    works: bool = True
-    fix: str | None = None
 
 
 Finding = DoctorLine  # the released name
@@ -122,11 +105,17 @@ def _check_verifier(name: str, context: JudgeContext) -> list[VerifierCheck]:
 
 
 def run_doctor(options: DoctorOptions) -> int:
-    """Print each check as it ends, then how to fix what is missing. Returns the exit status: 1 without a sandbox."""
+    """Print each check as it ends, then what else can be installed. Returns the exit status: 1 without a sandbox."""
+    if options.cluster is not None and options.gpu:
+        raise UserError("--gpu tests this machine, and --cluster others; give one of them")
     if options.cluster is not None:
         from halo_forge.cli.cluster import run_cluster_doctor
 
         return run_cluster_doctor(options.cluster)
+    if options.gpu:
+        from halo_forge.cli.doctor_gpu import run_self_test
+
+        return run_self_test()
     out().print(f"halo-forge {__version__}, Python {platform.python_version()}, {default_workers()} CPUs\n")
     findings: list[DoctorLine] = []
     advice: list[str] = []
@@ -153,7 +142,7 @@ def run_doctor(options: DoctorOptions) -> int:
             gaps, why_not_strict = sandbox.gaps, sandbox.why_not_strict
     if prepared := store.installed():
         show([DoctorLine("dependencies", f"{len(prepared)} prepared, in {store.root()}")])
-    show(_engines())
+    show(engine_lines())
     show(
         DoctorLine(f"model {name}", "fetched" if cached(model) is not None else "its first run fetches it")
         for name, model in MODELS.items()
@@ -162,7 +151,8 @@ def run_doctor(options: DoctorOptions) -> int:
         _print_gaps(gaps, why_not_strict)
     steps = [*advice, *(finding.fix for finding in findings if finding.fix is not None)]
     if steps:
-        out().print("\nMissing. Install what you need (docs/reference/engines.md helps with engines):")
+        title = "A run needs a sandbox." if advice else "A first run works. For more languages and engines:"
+        out().print(f"\n{title}")
     for step in dict.fromkeys(steps):
         out().print(f"  {step}", soft_wrap=True)
     out().print(f"\nTo start:\n{FIRST_RUN}", soft_wrap=True, end="")
@@ -218,33 +208,3 @@ def _short_version(tools: Sequence[str]) -> str:
     """The version number of the first tool, the compiler: 12.2.0 for ``gcc (Debian 12.2.0-14) 12.2.0``."""
     found = _VERSION.search(tools[0]) if tools else None
     return "" if found is None else found[0]
-
-
-def _llama_server() -> DoctorLine:
-    from halo_forge.models.llamacpp import program
-
-    try:
-        build = program.build()
-    except EngineUnfit:
-        return DoctorLine(
-            "engine llama-server", "", works=False, fix="for a GPU, install llama.cpp (docs/reference/engines.md)"
-        )
-    return DoctorLine("engine llama-server", f"{build.version} on {', '.join(gpu.name for gpu in build.gpus) or 'CPU'}")
-
-
-def _engines() -> Iterator[DoctorLine]:
-    """A line for each engine that runs models, and one for training."""
-    try:
-        import xllamacpp
-    except ImportError as fault:
-        yield DoctorLine("engine llamacpp", "", works=False, fix=f"{fault}: {pip_install('xllamacpp')}")
-    else:
-        devices = ", ".join(device["name"] for device in xllamacpp.get_device_info())
-        yield DoctorLine("engine llamacpp", f"xllamacpp {version('xllamacpp')} on {devices}")
-    yield _llama_server()
-    extras = [(f"engine {engine}", engine, packages[0], missing_for(engine)) for engine, packages in EXTRAS.items()]
-    for what, extra, package, missing in [*extras, ("training", "train", "trl", missing_packages())]:
-        if missing:
-            yield DoctorLine(what, "", works=False, fix=pip_install(f"halo-forge[{extra}]"))
-        else:
-            yield DoctorLine(what, f"{package} {version(package)}")

@@ -29,7 +29,7 @@ from halo_forge.models.gguf_export.compare import PromptComparison, compare_prom
 from halo_forge.models.gguf_export.convert import needs_quantizer, write_gguf
 from halo_forge.models.gguf_export.modelfile import go_template, modelfile
 from halo_forge.models.gguf_export.tools import LlamaCppTools
-from halo_forge.models.packages import require_packages
+from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.raft import completion
@@ -137,7 +137,7 @@ def _find_source(spec: ModelExportSpec) -> ModelSource:
         raise UserError(f"--llama-cpp {spec.llama_cpp} is not a directory; give a clone or a release of llama.cpp")
     if str(spec.output).endswith(".gguf"):
         raise UserError(f"--output {spec.output}: the export is a GGUF file and a Modelfile; name a folder for them")
-    require_packages(("torch", "transformers", "peft"), "exporting a model needs")
+    require_training_packages(("torch", "transformers", "peft"), "exporting a model needs")
     return source
 
 

@@ -189,6 +189,39 @@ class Capabilities:
     is_hosted: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class Placement:
+    """Where a loaded model runs.
+
+    Attributes:
+        device: ``CPU``, or the engine's name for the GPU with its product name.
+        gpu_layers: how many of the model's `layers` llama.cpp has put on the GPU; ``None`` for other engines, and if
+            llama.cpp does not say.
+    """
+
+    device: str = "CPU"
+    gpu_layers: int | None = None
+    layers: int | None = None
+
+    def __str__(self) -> str:
+        if self.gpu_layers is None or self.layers is None:
+            return self.device
+        return f"{self.device}, {self.gpu_layers} of {self.layers} layers offloaded"
+
+
+@runtime_checkable
+class LoadsModel(Protocol):
+    """An engine that runs its model on this machine. Without a call of `load_model`, its first request loads it."""
+
+    def load_model(self, cancel: threading.Event) -> Placement:
+        """Load the model unless that is done, and say where it runs.
+
+        Raises:
+            ModelError: it cannot be loaded.
+            Cancelled: `cancel` was set.
+        """
+
+
 class Engine(Protocol):
     """Runs a model: it answers prompts, and knows nothing of problems."""
 

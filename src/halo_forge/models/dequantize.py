@@ -24,8 +24,8 @@ from halo_forge._util.cache import cached_directory, file_sha256
 from halo_forge.errors import ModelError, first_line
 from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.gguf import read_header
+from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.llamacpp import same_tokens
-from halo_forge.models.packages import require_packages
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 
 _log = logging.getLogger(__name__)
@@ -41,7 +41,7 @@ _END_NAMES = frozenset(
 def dequantized(gguf: Path) -> Path:
     """The directory in the user's cache with a GGUF file's model in float32. It is created if necessary."""
     read_header(gguf)  # rejects other files before anything is loaded
-    require_packages(_PACKAGES, f"{gguf} has to be unpacked, which needs")
+    require_training_packages(_PACKAGES, f"{gguf} has to be unpacked, which needs")
 
     def cannot_store(cache: Path, error: OSError) -> ModelError:
         return ModelError(f"{cache}: {error.strerror or error}; make room there, or set XDG_CACHE_HOME")

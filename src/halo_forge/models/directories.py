@@ -58,7 +58,7 @@ class Checkpoint:
 
     def sha256(self) -> str:
         """Hash of the weights file; for several files, hash of a list with a line ``SHA-256 NAME`` for each."""
-        files = [file for directory in (self.base, *self.adapters) for file in _weight_files(directory)]
+        files = [file for directory in (self.base, *self.adapters) for file in weight_files(directory)]
         return _sha256_of_all(files) if len(files) > 1 else _sha256(files[0])
 
     def config_sha256(self) -> str:
@@ -159,7 +159,8 @@ def _base_of(adapter: Path, fetch: Callable[[str], Path]) -> Path:
     raise ModelError(f"{file}: the base model '{base}' is not there; correct '{_BASE}' to where it is")
 
 
-def _weight_files(directory: Path) -> list[Path]:
+def weight_files(directory: Path) -> list[Path]:
+    """The files with a directory's weights. Raises `ModelError` if there are none."""
     for pattern in _WEIGHTS:
         if files := sorted(directory.glob(pattern)):
             return files
@@ -168,6 +169,6 @@ def _weight_files(directory: Path) -> list[Path]:
 
 def weight_bytes(directory: Path) -> int:
     """Size of the weights, without a second copy in Mistral's own format."""
-    files = _weight_files(directory)
+    files = weight_files(directory)
     usual = [file for file in files if not file.name.startswith("consolidated")]
     return sum(file.stat().st_size for file in usual or files)

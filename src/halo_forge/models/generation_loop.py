@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from halo_forge.errors import EngineError, TemplateRefused
-from halo_forge.models.base import Capabilities, ModelInfo, SamplingSettings, split_requests
+from halo_forge.models.base import Capabilities, ModelInfo, Placement, SamplingSettings, split_requests
 from halo_forge.models.messages import Prompt, Reply, Request, ready_request
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.prompting import refused_by_template
@@ -70,9 +70,10 @@ class Decoder(Protocol):
 
 
 class DecoderEngine:
-    """An `Engine` that runs the sampling loop on a `Decoder`. The decoder is loaded for the first sample."""
+    """An `Engine` that runs the sampling loop on a `Decoder`. It is a `LoadsModel`."""
 
     context_length: int | None = None  # if it is known before the decoder is loaded
+    placement = Placement()
 
     def __init__(
         self, info: ModelInfo, tokenizer: PromptTokenizer, settings: SamplingSettings, load: Callable[[], Decoder]
@@ -87,13 +88,18 @@ class DecoderEngine:
     def capabilities(self) -> Capabilities:
         return Capabilities(lanes=8, context=self.context_length, polls=True)
 
+    def load_model(self, cancel: threading.Event) -> Placement:
+        if self._decoder is None:
+            self._decoder = self._load()
+        return self.placement
+
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
         one_by_one = split_requests(requests, lambda: 1)
         first = next(one_by_one, None)
         if first is None or cancel.is_set():
             return
-        if self._decoder is None:
-            self._decoder = self._load()
+        self.load_model(cancel)
+        assert self._decoder is not None
         remaining = itertools.chain([first], one_by_one)
         yield from _GenerationLoop(self._decoder, self._tokenizer, self.settings, remaining, cancel).samples()
 

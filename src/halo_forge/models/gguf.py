@@ -33,6 +33,7 @@ class GGUFHeader:
 
     architecture: str
     context_length: int | None  # the context that it was trained for, in tokens; `None` if the file does not say
+    layers: int  # that llama.cpp can put on a GPU, including the output layer
     chat_template: str | None  # `None` for a base model
     cache_bytes_per_token: int  # size of the keys and values, all layers together (an upper bound if layers differ)
     has_plain_floats: bool  # whether most weights are float32 or float16
@@ -82,6 +83,7 @@ def read_header(path: Path) -> GGUFHeader:
     return GGUFHeader(
         architecture=architecture,
         context_length=context if context > 0 else None,
+        layers=number("block_count", 1) + 1,
         chat_template=values.get("tokenizer.chat_template"),
         cache_bytes_per_token=number("block_count", 1) * number("attention.head_count_kv", heads) * size * _CACHE_BYTES,
         has_plain_floats=values.get("general.file_type", 0) in _PLAIN_FLOATS,

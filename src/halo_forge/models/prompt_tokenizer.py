@@ -235,7 +235,7 @@ class PromptTokenizer:
         )
 
     def _turn_end(self) -> set[int]:
-        """The special token that the chat template puts after an answer. Fine-tuned models often emit only this one."""
+        """The added token that the chat template puts after an answer. Fine-tuned models often emit only this one."""
         if self._is_mistrals:
             return {self._tokenizer.eos_token_id}
         answer = "an answer"
@@ -245,7 +245,8 @@ class PromptTokenizer:
         except Exception:  # a template may reject these messages; then only the configured ids are used
             return set()
         after = self.encode_answer(text.rpartition(answer)[2].strip())
-        return set(after[:1]) & set(self._tokenizer.all_special_ids)
+        # No configuration may name the token, and it may not even be marked as special.
+        return set(after[:1]) & {*self._tokenizer.all_special_ids, *self._tokenizer.added_tokens_decoder}
 
 
 def _special_tokens(tokenizer: Any) -> dict[int, str]:

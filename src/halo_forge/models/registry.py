@@ -16,15 +16,21 @@ from dataclasses import dataclass, field, replace
 from importlib import import_module
 from importlib.metadata import entry_points
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from halo_forge import former
 from halo_forge.errors import EngineUnfit, ModelError, did_you_mean, pip_install
 from halo_forge.models.base import GGUF_ENGINES, OFF, Engine, Sampler, SamplingSettings, gc_paused, is_url, wait_briefly
 from halo_forge.models.built_in import MODELS, BuiltInModel, cached
 from halo_forge.models.directories import is_hub_id, model_directory, models_in, short_name
+from halo_forge.models.gguf import file_size
+from halo_forge.models.gpu import machine_gpu
+from halo_forge.models.gpu_advice import install_extra, unused_gpu
 from halo_forge.models.openai.address import EXAMPLE, Address, api_key, parse_addresses
 from halo_forge.models.packages import not_installed
-from halo_forge.models.unused_gpu import unused_gpu
+
+if TYPE_CHECKING:
+    from halo_forge.models.llamacpp.build import Gpu
 
 _log = logging.getLogger(__name__)
 
@@ -215,11 +221,9 @@ def check_request(request: EngineRequest) -> None:
 def _require_engine(source: ModelSource) -> None:
     engine = source.engine
     if missing := missing_for(engine):
-        cpu_build = "without a GPU, pip install the CPU build of torch first"
-        advice = "without a GPU, see docs/reference/engines.md" if engine == "vllm" else cpu_build
         raise ModelError(
-            f"model {source.name} needs engine {engine}, and {' and '.join(missing)} cannot be imported; run: "
-            f"{pip_install(f'halo-forge[{engine}]')} ({advice})"
+            f"model {source.name} needs engine {engine}, and {' and '.join(missing)} cannot be imported; "
+            f"to install it: {install_extra(engine, machine_gpu())}"
         )
 
 
@@ -239,14 +243,27 @@ def open_engine(request: EngineRequest) -> Engine | Sampler:
     try:
         sampler = _with_engine(request)
     except EngineUnfit as unfit:
-        has_own_options = request.options and source.engine not in GGUF_ENGINES
-        if source.otherwise is None or has_own_options:
-            raise
-        _log.warning("%s; using engine %s instead", unfit, source.otherwise)
-        sampler = _with_engine(replace(request, source=replace(source, engine=source.otherwise)))
+        sampler = _with_engine(with_fallback(request, unfit))
     if (line := unused_gpu(sampler, _gguf_has_gpu if source.engine in GGUF_ENGINES else _has_gpu)) is not None:
         _log.warning("%s", line)
     return sampler
+
+
+def fallback(request: EngineRequest) -> EngineRequest | None:
+    """The same request for the engine that ``auto`` takes second; ``None`` if there is none for it."""
+    source = request.source
+    has_own_options = request.options and source.engine not in GGUF_ENGINES
+    if source.otherwise is None or has_own_options:
+        return None
+    return replace(request, source=replace(source, engine=source.otherwise, otherwise=None))
+
+
+def with_fallback(request: EngineRequest, unfit: EngineUnfit) -> EngineRequest:
+    """The `fallback` for a request whose engine is `unfit`, after a warning. Raises `unfit` if there is none."""
+    if (other := fallback(request)) is None:
+        raise unfit
+    _log.warning("%s; using engine %s instead", unfit, other.source.engine)
+    return other
 
 
 def _checked_plugin(sampler: Engine | Sampler, request: EngineRequest) -> Engine | Sampler:
@@ -273,20 +290,37 @@ def _with_engine(request: EngineRequest) -> Engine | Sampler:
 
 
 def _for_gguf(source: ModelSource) -> ModelSource:
-    """Choose the engine for a GGUF file: the user's llama-server if it has a GPU and our own build has none."""
+    """Choose the engine for a GGUF file: the user's llama-server if it has a GPU, and our own build has none.
+
+    It is also chosen for weights that do not fit, because it knows best what to leave on the CPU.
+    """
     if shutil.which("llama-server") is None:
         return source
-    from halo_forge.models.llamacpp import library, program
+    from halo_forge.models.llamacpp import program
+    from halo_forge.models.llamacpp.build import gpu_room, used_gpus
 
-    if not program.gpus() or library.gpus():
+    if not program.gpus():
         return source
-    return replace(source, engine=program.NAME, why=f"{source.why}; this build has a GPU", otherwise=source.engine)
+    own = _own_gpus()
+    if own and (source.path is None or file_size(source.path) <= gpu_room(used_gpus(own))):
+        return source
+    why = "this build can split it between GPU and CPU" if own else "this build has a GPU"
+    return replace(source, engine=program.NAME, why=f"{source.why}; {why}", otherwise=source.engine)
+
+
+def _own_gpus() -> list[Gpu]:
+    from halo_forge.models.llamacpp import library
+
+    try:
+        return library.gpus()
+    except ImportError:  # a GPU build without its toolkit, for example; its engine says so, if it is used
+        return []
 
 
 def _gguf_has_gpu() -> bool:
-    from halo_forge.models.llamacpp import library, program
+    from halo_forge.models.llamacpp import program
 
-    return bool(library.gpus() or program.gpus())
+    return bool(_own_gpus() or program.gpus())
 
 
 def _for_weights(name: str, why: str, path: Path | None = None, hub_id: str | None = None) -> ModelSource:

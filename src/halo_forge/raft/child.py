@@ -5,9 +5,11 @@ from __future__ import annotations
 import subprocess
 import threading
 from collections.abc import Callable, Sequence
+from contextlib import closing
 
 from halo_forge._util.child import Child, python_module
-from halo_forge.errors import Cancelled
+from halo_forge._util.hangs import HangWatch
+from halo_forge.errors import Cancelled, ChildHung
 from halo_forge.models.base import wait_briefly
 
 _POLL_S = 0.2
@@ -16,15 +18,17 @@ _POLL_S = 0.2
 def listen(arguments: Sequence[str], cancel: threading.Event, on_line: Callable[[str], None], log: int) -> int:
     """Run ``python -m`` with `arguments`, and return its exit status.
 
-    Each line of standard output is passed to `on_line`, and standard error is written to the file descriptor `log`.
+    Each line of standard output is passed to `on_line`, and standard error is written to the file descriptor `log`,
+    which has to be readable.
 
     Raises:
         Cancelled: `cancel` was set. The child is killed at once; its last checkpoint stays.
+        ChildHung: the child did nothing for a long time, and was killed.
     """
     wait_briefly()
     child = Child(python_module(*arguments), stdout=subprocess.PIPE, stderr=log, text=True)
     assert child.process.stdout is not None
-    with child.process.stdout as lines, child:
+    with child.process.stdout as lines, child, closing(HangWatch(child, log)) as watch:
         stopper = threading.Thread(target=_kill_when_cancelled, args=(child, cancel), daemon=True)
         stopper.start()
         for line in lines:
@@ -33,6 +37,8 @@ def listen(arguments: Sequence[str], cancel: threading.Event, on_line: Callable[
         stopper.join()
     if cancel.is_set():
         raise Cancelled("stopped")
+    if watch.reason is not None:
+        raise ChildHung(watch.reason)
     return status
 
 

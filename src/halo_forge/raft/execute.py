@@ -47,6 +47,7 @@ from halo_forge.types import JSONObject
 TRAINING_SETS = {"demo": "demo-train"}
 """Maps each set that is only for testing to the set that is trained on instead."""
 
+_DEMO_MAX_TOKENS = 1024  # some of its references are longer than the usual limit
 _RAFT_OUTPUT = "models/raft"
 
 
@@ -77,7 +78,7 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     source = fetched(find_model(str(spec.model)), listener, cancel)  # first, because it may get another name
     paths = RunPaths(_output(spec, source.name))
     page = checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
-    spec = _with_checked_agent(spec, problems.parts, paths)
+    spec = _with_room_for_demo(_with_checked_agent(spec, problems.parts, paths), paths)
     base = trainable(source, listener, cancel)
     plan = _plan(spec, base, problems)
     check_engines(plan)
@@ -105,7 +106,7 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     source = find_model(str(spec.model))
     paths = RunPaths(_output(spec, source.name))
     checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
-    spec = _with_checked_agent(spec, problems.parts, paths)
+    spec = _with_room_for_demo(_with_checked_agent(spec, problems.parts, paths), paths)
     return checked_preview(_plan(spec, Path(), problems), source, paths, problems.parts, fresh=spec.fresh)
 
 
@@ -132,6 +133,15 @@ def _with_checked_agent(spec: RaftSpec | FullSpec, parts: Split, paths: RunPaths
     return spec
 
 
+def _with_room_for_demo(spec: RaftSpec | FullSpec, paths: RunPaths) -> RaftSpec | FullSpec:
+    """The spec with a token limit that suits the set ``demo``. The user's limit stays, and so does a stored run's."""
+    if str(spec.prompts) != "demo" or spec.is_agent or "max_tokens" in spec.model_fields_set:
+        return spec
+    if not spec.fresh and paths.has_run_with_other_limit(_DEMO_MAX_TOKENS):
+        return spec
+    return spec.model_copy(update={"max_tokens": _DEMO_MAX_TOKENS})
+
+
 def _run_cycles(
     spec: RaftSpec | FullSpec,
     plan: Plan,
@@ -151,9 +161,10 @@ def _run_cycles(
     progress = TrainingProgress(listener)
     trainer = Trainer(plan.processes, cancel, progress, partial(measure_training, enabled=spec.hardware_metrics))
     if spec.fresh or not paths.cycle(1).figures.exists():
-        with waiting(listener, "trying a step of training"):
+        with waiting(listener, "checking the model"):
             check_exportable(weight_type(spec.export), plan.base)
-            try_training(trainer, plan, paths.root)
+        listener(Note("trying a step of training"))
+        try_training(trainer, plan, paths.root)
     resumed = paths.claim(plan, fresh=spec.fresh)
     counts = f"{len(plan.train)} problems to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"
     listener(Note(counts))

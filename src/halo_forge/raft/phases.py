@@ -15,16 +15,17 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
-from halo_forge.errors import ModelError, PhaseFailed, RunKilled, TrainingError
+from halo_forge.errors import ChildHung, ModelError, PhaseFailed, RunKilled, TrainingError
 from halo_forge.events import Listener
 from halo_forge.hardware.sampler import find_devices, measure
 from halo_forge.hardware.session import encode_session
-from halo_forge.models.packages import not_installed, require_packages
+from halo_forge.models.gpu_advice import require_training_packages
+from halo_forge.models.packages import not_installed
 from halo_forge.models.registry import find_model
 from halo_forge.raft import child
 from halo_forge.raft.plan import CyclePaths, Plan, Sampling
 from halo_forge.raft.teacher import Teacher
-from halo_forge.raft.training import ADAPTER, FIGURES, FINAL_MODEL, Job, Step, TrainSettings
+from halo_forge.raft.training import ADAPTER, FIGURES, FINAL_MODEL, TRAINING_STAGE, Job, Step, TrainSettings
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.spec import RunSettings, RunSpec
@@ -43,7 +44,7 @@ def missing_packages() -> list[str]:
 
 def check_installed() -> None:
     """Raise `ModelError` if a package that training needs is missing."""
-    require_packages(PACKAGES, "training needs")
+    require_training_packages(PACKAGES, "training needs")
 
 
 class TrainingObserver(Protocol):
@@ -53,7 +54,13 @@ class TrainingObserver(Protocol):
         """A phase starts."""
 
     def stage(self, title: str) -> None:
-        """A long stage of a training starts."""
+        """A long stage of a training starts, and lasts until the next one or `ended`."""
+
+    def ended(self) -> None:
+        """The process of a training has ended."""
+
+    def note(self, text: str) -> None:
+        """A training has something to tell."""
 
     def step(self, step: Step, steps: int) -> None:
         """One of `steps` optimiser steps is done."""
@@ -105,34 +112,49 @@ class Trainer:
         command = ["halo_forge.raft.train", str(job)]
         if self.processes > 1:
             command = ["accelerate.commands.launch", "--num_processes", str(self.processes), "--module", *command]
-        failed: list[str] = []
-        with paths.log.open("wb") as log, self.measuring(paths.energy):
-            status = child.listen(command, self.cancel, lambda line: self._on_message(line, failed), log.fileno())
-        if failed or status:
-            raise TrainingError(failed[0] if failed else _exit_message(status, paths.log))
+        with paths.log.open("w+b") as log, self.measuring(paths.energy):
+            self._run(command, log.fileno(), paths.log)
         for name in () if trial else (ADAPTER, FINAL_MODEL, FIGURES):
             shutil.rmtree(paths.root / name, ignore_errors=True)
             (work / name).replace(paths.root / name)
         shutil.rmtree(work)
 
-    def _on_message(self, line: str, failed: list[str]) -> None:
+    def _run(self, command: list[str], log: int, log_path: Path) -> None:
+        failed: list[str] = []
+        stages = ["starting the trainer"]
+
+        def on_line(line: str) -> None:
+            try:
+                message = json.loads(line)
+            except ValueError:
+                return  # output of a library, not one of our messages
+            if "step" in message:
+                number, steps, loss, norm, rate = message["step"]
+                self.progress.step(Step(number, loss, norm, rate), steps)
+            elif "stage" in message:
+                stages.append(message["stage"])
+                self.progress.stage(message["stage"])
+            elif "note" in message:
+                self.progress.note(message["note"])
+            elif "failed" in message:
+                failed.append(message["failed"])
+
+        self.progress.stage(stages[0])
         try:
-            message = json.loads(line)
-        except ValueError:
-            return  # output of a library, not one of our messages
-        if "step" in message:
-            number, steps, loss, norm, rate = message["step"]
-            self.progress.step(Step(number, loss, norm, rate), steps)
-        elif "stage" in message:
-            self.progress.stage(message["stage"])
-        elif "failed" in message:
-            failed.append(message["failed"])
+            status = child.listen(command, self.cancel, on_line, log)
+        except ChildHung as hung:
+            raise TrainingError(f"while {stages[-1]}, the process that trains {hung}") from hung
+        finally:
+            self.progress.ended()
+        if failed or status:
+            raise TrainingError(failed[0] if failed else _exit_message(status, stages[-1], log_path))
 
 
-def _exit_message(status: int, log: Path) -> str:
-    if status == -signal.SIGKILL:
-        return "the process that trains was killed, as the system does when memory runs out; lower --micro-batch"
-    return f"the process that trains ended ({status}); see {log}"
+def _exit_message(status: int, stage: str, log: Path) -> str:
+    if status != -signal.SIGKILL:
+        return f"the process that trains ended ({status}) while {stage}; see {log}"
+    advice = "lower --micro-batch" if stage == TRAINING_STAGE else "free some memory, or train a smaller model"
+    return f"the process that trains was killed while {stage}, as the system does when memory runs out; {advice}"
 
 
 _KS = (1, 5, 8, 10)

@@ -203,6 +203,11 @@ class RunPaths:
         with files.store_errors(self.root):
             return self.plan.exists() and not self._stored_plan().get("settings", {}).get("agent")
 
+    def has_run_with_other_limit(self, max_tokens: int) -> bool:
+        """Whether the directory has a run with another token limit."""
+        with files.store_errors(self.root):
+            return self.plan.exists() and self._stored_plan().get("settings", {}).get("max_tokens") != max_tokens
+
     def _refuse_other_files(self) -> None:
         """Refuse a directory that has run files but no plan, because those files would be mistaken for this run's."""
         own = (self.baseline, self.final, self.sham_result, self.summary, self.sessions, self.sham.root)

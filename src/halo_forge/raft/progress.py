@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from halo_forge.events import Listener, Note, Phase
+from halo_forge.events import Done, Listener, Note, Phase, Waiting
 from halo_forge.raft.training import Step
 from halo_forge.report.terminal import format_seconds
 from halo_forge.types import JSONObject
@@ -26,7 +26,13 @@ class TrainingProgress:
         self._first_step = None
 
     def stage(self, title: str) -> None:
-        self._listener(Note(title))
+        self._listener(Waiting(title))
+
+    def ended(self) -> None:
+        self._listener(Done())
+
+    def note(self, text: str) -> None:
+        self._listener(Note(text))
 
     def step(self, step: Step, steps: int) -> None:
         now = time.monotonic()

@@ -122,7 +122,8 @@ class TrainFigures:
             nats.
         same_greedy: for how many of `prompts_checked` base and adapter give the same greedy tokens as the merged
             weights.
-        logit_gap: largest difference between their log-probabilities.
+        logit_gap: largest difference between their log-probabilities in float32; ``None`` if the model did not fit
+            into memory in that type. Each layer is checked anyway.
         rounding_gap: the same difference after the merged weights were rounded to the base's original data type.
         tokens: number of training tokens in all passes, including prompts; ``None`` if not counted.
     """
@@ -136,7 +137,7 @@ class TrainFigures:
     kl_to_base: float
     same_greedy: int
     prompts_checked: int
-    logit_gap: float
+    logit_gap: float | None
     rounding_gap: float
     tokens: int | None
     seconds: float
@@ -196,10 +197,19 @@ def check_figures(figures: TrainFigures) -> None:
         raise TrainingError("the learning rate was 0 at every step; raise --learning-rate")
     if not figures.weight_change > 0:
         raise TrainingError("the training left every weight as it was; raise --learning-rate")
-    if not figures.logit_gap < MERGED_GAP:
+    if figures.logit_gap is not None and not figures.logit_gap < MERGED_GAP:
         raise TrainingError(
             f"the merged weights are not base and adapter: log-probabilities differ by {figures.logit_gap:.2g}"
         )
+
+
+def prepare_environment(environment: MutableMapping[str, str]) -> None:
+    """Set the variables of a training process, before it imports torch."""
+    show_one_gpu(environment)
+    # NVIDIA's containers make every float32 product a TF32 one, whose rounding would fail the check of the merge.
+    for name in ("TORCH_ALLOW_TF32_CUBLAS_OVERRIDE", "NVIDIA_TF32_OVERRIDE"):
+        environment.pop(name, None)
+    environment["HF_HUB_DISABLE_TELEMETRY"] = "1"  # TRL would report the model's architecture and the GPU
 
 
 def show_one_gpu(environment: MutableMapping[str, str]) -> None:
@@ -212,6 +222,7 @@ def show_one_gpu(environment: MutableMapping[str, str]) -> None:
             environment[name] = environment[name].partition(",")[0]
 
 
+TRAINING_STAGE = "training"  # the one in which the batch decides how much memory is needed
 ADAPTER = "adapter"
 FINAL_MODEL = "final_model"
 FIGURES = "training.json"

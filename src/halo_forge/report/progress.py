@@ -22,6 +22,8 @@ from halo_forge.report.terminal import OUTCOME_STYLES, format_interval, format_p
 from halo_forge.result import Result
 
 _LINE_EVERY_S = 10.0
+_CLOCK_TICK_S = 1.0
+_FIRST_WAITING_LINE_S, _WAITING_LINE_EVERY_S = 3.0, 30.0
 _LABEL_WIDTH, _GAP, _BAR = 10, 1, 30  # characters
 _SEPARATOR = " · "
 _LONGEST_NAME = 30
@@ -42,12 +44,15 @@ class Display:
         self._counter: bars.Progress | None = None
         self._last: Counted | Waiting | Progress | None = None  # until it is done
         self._line_at = 0.0
+        self._waiting_since = 0.0
+        self._clock: threading.Event | None = None  # stops the thread that shows how long a wait has taken
 
     def __enter__(self) -> Display:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._end_live_view()
+        with self._lock:
+            self._end_live_view()
 
     def __call__(self, event: Event) -> None:
         with self._lock:
@@ -60,6 +65,8 @@ class Display:
                     elapsed = f"  ({format_seconds(elapsed_s)} so far)"
                     self._console.print(Text.assemble("\n", (title, "bold"), (elapsed, "dim")))
                 case Counted() | Waiting() | Progress():
+                    if isinstance(event, Waiting) and event.total_bytes is None and event != self._last:
+                        self._start_clock(event)
                     (self._draw if self._console.is_terminal else self._write_line)(event)
                     self._last = event
                 case Done():
@@ -68,6 +75,28 @@ class Display:
                     self._end_live_view()
                 case Finished(result):
                     self._show_result(result)
+
+    def _start_clock(self, event: Waiting) -> None:
+        self._stop_clock()
+        self._waiting_since, self._clock = time.monotonic(), threading.Event()
+        threading.Thread(target=self._run_clock, args=(event, self._clock), daemon=True).start()
+
+    def _run_clock(self, event: Waiting, stop: threading.Event) -> None:
+        """Show how long a wait has taken. Its sender may be blocked in a library, so it cannot repeat the event."""
+        line_at_s = _FIRST_WAITING_LINE_S
+        while not stop.wait(_CLOCK_TICK_S):
+            with self._lock:
+                if stop.is_set() or self._last != event:
+                    return
+                if self._console.is_terminal:
+                    self._draw(event)
+                elif time.monotonic() - self._waiting_since >= line_at_s:
+                    line_at_s += _WAITING_LINE_EVERY_S
+                    self._console.print(self._waiting(event), soft_wrap=True)
+
+    def _stop_clock(self) -> None:
+        if self._clock is not None:
+            self._clock.set()
 
     def _write_line(self, event: Counted | Waiting | Progress) -> None:
         now = time.monotonic()
@@ -113,7 +142,8 @@ class Display:
 
     def _waiting(self, event: Waiting) -> RenderableType:
         if event.total_bytes is None:
-            return Text(f"{event.title} …")
+            seconds = int(time.monotonic() - self._waiting_since)
+            return Text(f"{event.title} … {seconds // 60}:{seconds % 60:02}")
         if self._download is None:
             title = bars.TextColumn("{task.description}", markup=False)
             columns = (title, bars.BarColumn(_BAR), bars.DownloadColumn(), bars.TransferSpeedColumn())
@@ -123,6 +153,7 @@ class Display:
         return self._download.get_renderable()
 
     def _end_live_view(self) -> None:
+        self._stop_clock()
         if self._live is not None:
             self._live.stop()
         self._live = self._download = self._last = None

@@ -251,6 +251,8 @@ def _facts(result: Result) -> Iterator[Text]:
     ]
     if len(phases) == 2:
         phases[1] += " (side by side)"
+    if timing.load_time is not None and timing.load_time >= 1:
+        phases.insert(0, f"loading {format_seconds(timing.load_time)}")
     if phases:
         yield Text("time: " + ", ".join(phases))
     if result.hardware is not None:

@@ -139,6 +139,7 @@ class Summary:
         prices: Prices | None = None,
         measured: Sequence[Session] = (),
         instances: Sequence[str] = (),
+        load_s: float | None = None,
     ) -> Result:
         """The result without its caveats. `instances` are the ids for SWE-bench's rate; `summarize` has the rest."""
         tallies, totals, symptoms, spans = self._tallies, self._totals, self.symptoms, self._spans
@@ -158,7 +159,7 @@ class Summary:
             pass_rate=pass_rate.value,
             pass_at_k={k: estimate.value for k, estimate in pass_at_k.items()},
             by_category=_by_category(scored),
-            timing=Timing(generation_time=spans.generation_s, verification_time=spans.judging_s),
+            timing=Timing(generation_time=spans.generation_s, verification_time=spans.judging_s, load_time=load_s),
             metrics={name: estimate.value for name, estimate in extra_metrics.items()},
             compile_rate=compile_rate.value,
             bad_edit_rate=bad_edits.value,
@@ -210,6 +211,7 @@ def summarize(
     prices: Prices | None = None,
     measured: Sequence[Session] = (),
     earlier_times: Iterable[Times] = (),
+    load_s: float | None = None,
 ) -> Result:
     """The result of a run. `judged` is read once, and samples of problems outside the set are ignored.
 
@@ -219,6 +221,7 @@ def summarize(
         prices: token prices; without them the result has no cost.
         measured: hardware measurements; without them the result has no hardware figures.
         earlier_times: of work that no sample records any more.
+        load_s: the time of loading the model.
     """
     by_id = {problem.id: problem for problem in problems.problems}
     summary = Summary([ProblemFacts.of(problem) for problem in problems.problems], earlier_times)
@@ -226,7 +229,9 @@ def summarize(
         if (problem := by_id.get(one.sample.problem_id)) is not None:
             summary.add(problem, one)
     instances = instance_ids(problems.problems)
-    result = summary.result(ks, run, wanted, metrics=metrics, prices=prices, measured=measured, instances=instances)
+    result = summary.result(
+        ks, run, wanted, metrics=metrics, prices=prices, measured=measured, instances=instances, load_s=load_s
+    )
     caveats = find_caveats(result, problems, summary.symptoms)
     return result.model_copy(update={"caveats": caveats, "warnings": tuple(map(str, caveats))})
 

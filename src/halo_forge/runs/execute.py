@@ -18,7 +18,7 @@ from halo_forge.runs.counts import Counts
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.from_file import FromFile
 from halo_forge.runs.from_model import FromModel
-from halo_forge.runs.identity import add_sandbox
+from halo_forge.runs.identity import add_sandbox, load_time
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import Judging, judge_all, measure_hardware, measured_sessions, open_judging
 from halo_forge.runs.outputs import Outputs, refuse_inputs
@@ -59,7 +59,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
                 mark_unfinished(store, judging.problems, run, source.total, spec)
             measuring = measure_hardware(store, enabled=spec.hardware_metrics and counts.already_judged < counts.total)
             try:
-                with measuring, source.work(store, judging, counts) as work:
+                with source.work(store, judging, counts) as work, measuring:  # the model's loading is not measured
                     failure = judge_all(judging, store, counts, work, listener, cancel)
             except Cancelled:
                 listener(Note(f"stopped: {_what_is_kept(store)}; {HOW_TO_RESUME}"))
@@ -76,6 +76,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
                 prices=spec.prices,
                 measured=measured_sessions(store) if is_whole else (),
                 earlier_times=earlier_times(store.identity) if is_whole else (),
+                load_s=load_time(store.identity) if is_whole else None,
             )
             result = add_tries(result, judging.problems, store, spec.prices)
             model_names = source.model_names if isinstance(source, FromFile) else None

@@ -9,20 +9,41 @@ from __future__ import annotations
 import contextlib
 import json
 import threading
+import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
 
-from halo_forge.errors import ModelError, UserError
-from halo_forge.events import Listener, Note, Planned
+from halo_forge.errors import EngineUnfit, ModelError, UserError
+from halo_forge.events import Listener, Note, Planned, waiting
 from halo_forge.models import gguf
-from halo_forge.models.base import Engine, GenerationRequest, ModelInfo, Sampler, omitted_settings, runs_on_this_cpu
+from halo_forge.models.base import (
+    GGUF_ENGINES,
+    Engine,
+    GenerationRequest,
+    LoadsModel,
+    ModelInfo,
+    Placement,
+    Sampler,
+    capabilities,
+    omitted_settings,
+    runs_on_this_cpu,
+)
 from halo_forge.models.defaults import described, with_model_sampling
 from halo_forge.models.function import ITS_OWN_SETTINGS, FunctionEngine, ModelFunction
 from halo_forge.models.preview import engine_plan, missing_download
-from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, check_request, find_model, open_engine
+from halo_forge.models.registry import (
+    ENGINES,
+    EngineRequest,
+    ModelSource,
+    check_request,
+    fallback,
+    find_model,
+    open_engine,
+    with_fallback,
+)
 from halo_forge.plan import Download, DryRun, EnginePlan, RunPlan
 from halo_forge.problems import ProblemSet
 from halo_forge.result import NAMES_LIMIT
@@ -68,7 +89,8 @@ class FromModel:
     _engine: Engine | Sampler
     _size: int | None = None
     _gguf_file: Path | None = None
-    _is_open = False
+    _request: EngineRequest | None = None  # for `_engine`, unless the model is a function
+    _is_open = _is_loaded = False
     _warnings: Sequence[str] = ()  # of the solver's checks
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
@@ -125,13 +147,36 @@ class FromModel:
 
     @contextlib.contextmanager
     def open(self, *, dry_run: bool = False) -> Iterator[None]:
-        """Load the model, and free it when the context ends."""
+        """Open the model's engine, and free it when the context ends. `work` loads the model."""
         model = self._model
-        engine = self._open_engine(model, dry_run) if isinstance(model, ModelSource) else self._open_function(model)
-        with contextlib.closing(engine) as self._engine:
+        self._engine = (
+            self._open_engine(model, dry_run) if isinstance(model, ModelSource) else self._open_function(model)
+        )
+        try:
             self._is_open = True
             self.output = result_file(self._spec.output, self._chosen.run_name(self._name))
+            self._keep_stored_engine()
             yield
+        finally:
+            self._engine.close()
+
+    def _keep_stored_engine(self) -> None:
+        """Resume with the second choice of ``auto`` if the stored run has it, as it does if the first did not start."""
+        other = None if self._request is None or self._spec.fresh else fallback(self._request)
+        if other is None or other.source.engine in (self._engine.info.engine, *GGUF_ENGINES):
+            return
+        with store_errors(self.output):
+            stored = read_identity(RunFiles.of(self.output)) or {}
+        if identity.as_object(stored.get("model")).get("engine") == other.source.engine:
+            self._change_engine(other, "the stored run has it")
+
+    def _change_engine(self, request: EngineRequest, why: str) -> None:
+        self._engine.close()
+        self._engine, self._request = open_engine(request), request
+        self._name_engine(self._engine, why)
+
+    def _name_engine(self, engine: Engine | Sampler, why: str) -> None:
+        self._listener(Note(f"engine {engine.info.engine} ({engine.info.engine_version}): {why}{_placement(engine)}"))
 
     def missing_download(self) -> Download | None:
         """The model, if `open` would download it."""
@@ -224,7 +269,7 @@ class FromModel:
         prompt = longest_prompt(problems, self._sampling)
         answer = longest_answer(problems, self._sampling)
         prompt += (spec.most_tries - 1) * (_BYTES_PER_TOKEN * answer + feedback.MAX_BYTES)
-        request = EngineRequest(
+        self._request = EngineRequest(
             source,
             self._sampling,
             prompt,
@@ -234,23 +279,25 @@ class FromModel:
             spec.chosen_sampling(),
             dry_run,
         )
-        engine = open_engine(request)
+        engine = open_engine(self._request)
         info = engine.info
         # An engine may have unpacked a GGUF file, but the size that counts is that of the user's file.
         is_gguf = source.path is not None and source.path.suffix == ".gguf" and source.path.is_file()
         self._gguf_file = source.path if is_gguf else None
         self._size = info.size_bytes if self._gguf_file is None else gguf.file_size(self._gguf_file)
         why = f"{source.engine} could not" if info.engine == source.otherwise else source.why or "asked for"
-        self._listener(Note(f"engine {info.engine} ({info.engine_version}): {why}{_placement(engine)}"))
+        self._name_engine(engine, why)
         return engine
 
     def settings(self) -> JSONObject:
         """The part of the run's identity that determines the generated texts."""
-        info = {key: value for key, value in asdict(self._info).items() if key not in ("source", "size_bytes")}
         spec = self._spec
         tries = {} if spec.most_tries == 1 else {"tries": spec.most_tries, "feedback": spec.feedback_kind.value}
-        sampling = self._sampling_identity()
-        return {"model": info, "sampling": sampling, "samples": spec.samples_each, **tries, **self._prompt_facts()}
+        model, sampling = self._model_identity(), self._sampling_identity()
+        return {"model": model, "sampling": sampling, "samples": spec.samples_each, **tries, **self._prompt_facts()}
+
+    def _model_identity(self) -> JSONObject:
+        return {key: value for key, value in asdict(self._info).items() if key not in ("source", "size_bytes")}
 
     def _prompt_facts(self) -> JSONObject:
         agent = self._solver.agent
@@ -275,11 +322,11 @@ class FromModel:
     @contextlib.contextmanager
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[Work]:
         """Yield the stored texts that wait for a verdict, and a function that generates the missing ones."""
-        waiting = self._asked.count(store.waiting_keys)
-        counts.already_generated = self._asked.count(store.judged_keys) + waiting
+        unjudged = self._asked.count(store.waiting_keys)
+        counts.already_generated = self._asked.count(store.judged_keys) + unjudged
         counts.to_generate = self.total - counts.already_generated
         counts.endings.update(ending for key, ending in store.endings.items() if self._asked.has(key))
-        if counts.to_generate or waiting:
+        if counts.to_generate or unjudged:
             store.ensure_writable()
         self._announce(store, judging.problems)
         with contextlib.ExitStack() as stack:
@@ -289,6 +336,7 @@ class FromModel:
             if counts.to_generate:
                 if counts.already_generated:
                     self._listener(Note(f"resuming: {counts.already_generated} of {self.total} samples are there"))
+                self._load(store)
                 sampler = stack.enter_context(self._open_solver(store, judging, counts))
                 problems = [problem for problem in judging.problems.problems if problem.id in self._asked.problems]
                 generate = partial(generate_missing, sampler, problems, self._spec.samples_each, store, self._cancel)
@@ -296,6 +344,29 @@ class FromModel:
                 generate = partial(self._generating, store, judging, generate)
             backlog = (one for one in store.waiting() if self._asked.has(one.sample.key))
             yield Work(backlog, generate, None if self._spec.most_tries == 1 else lambda sample: ())
+
+    def _load(self, store: RunStore) -> None:
+        """Load the model, so that the time does not count as generation, and record where it runs."""
+        if self._is_loaded or not isinstance(self._engine, LoadsModel):
+            return
+        if self._sampling.offers_tools and capabilities(self._engine).tool_advice is None:
+            return  # the solver refuses this engine, and need not wait for it
+        started = time.monotonic()
+        try:
+            with waiting(self._listener, f"loading {self._name} with engine {self._engine.info.engine}"):
+                placement = self._engine.load_model(self._cancel)
+        except EngineUnfit as unfit:
+            if self._request is None or store.judged_keys or store.waiting_keys:  # a run keeps its engine
+                raise
+            why = f"{self._engine.info.engine} did not start"
+            self._change_engine(with_fallback(self._request, unfit), why)
+            store.update_identity({**store.identity, "model": self._model_identity()})
+            self._load(store)
+            return
+        self._is_loaded = True
+        identity.add_load(store, placement, time.monotonic() - started)
+        if placement != Placement():
+            self._listener(_placement_note(placement))
 
     def _open_solver(self, store: RunStore, judging: Judging, counts: Counts) -> AbstractContextManager[Sampler]:
         session = Session(
@@ -328,7 +399,8 @@ class FromModel:
                     answers = partial(generate_requested, sampler, requests, self._cancel)
                     return self._generating(store, judging, answers)
 
-                later = LaterTries(self._spec.feedback_kind, generate, judging, store, self._listener, self._cancel)
+                kind, load = self._spec.feedback_kind, partial(self._load, store)
+                later = LaterTries(kind, generate, judging, store, self._listener, self._cancel, load)
                 return later.run(self._asked.of(store.read_judged()), self._spec.most_tries)
         finally:
             identity.add_omitted_settings(store, omitted_settings(self._engine))
@@ -367,6 +439,14 @@ class FromModel:
 
 def _workspaces(judging: Judging) -> AgentWorkspaces:
     return AgentWorkspaces(judging.tasks)
+
+
+def _placement_note(placement: Placement) -> Note:
+    """The note on a model that was meant for a GPU. It is a warning if the GPU has only a part of it."""
+    if placement.gpu_layers == placement.layers:
+        return Note(f"running on {placement}")
+    advice = "other programs may hold its memory, and a smaller model or context needs less"
+    return Note(f"WARNING: running on {placement}; what is not on the GPU is slower; {advice}", alarming=True)
 
 
 def _placement(opened: Engine | Sampler) -> str:

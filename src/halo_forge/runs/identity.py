@@ -9,12 +9,12 @@ depend on all of them. Limitation: a verdict can depend on more than the compile
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from typing import Any
 
 from halo_forge.events import Listener, Note
-from halo_forge.models.base import GGUF_ENGINES
+from halo_forge.models.base import GGUF_ENGINES, Placement
 from halo_forge.problems.base import ProblemSet
 from halo_forge.sandbox.base import comparable_tier
 from halo_forge.store import RunStore
@@ -27,7 +27,8 @@ _VERSION = re.compile(r"(\S+ )?v?\d\S*")
 _MAY_BE_OLLAMA = ("server: Ollama", "server: unknown")
 _THEN = ", then "
 OMITTED = "omitted_settings"
-GROWING = ("engine_version", OMITTED)  # what a run's sessions add to the description of its model
+DEVICES, _LOAD_TIME = "devices", "load_time"
+GROWING = ("engine_version", OMITTED, DEVICES)  # what a run's sessions add to the description of its model
 _MAY_CHANGE = ("samples", "problems", "shard", "tries", "feedback")  # within one run
 _SHOWN_PACKAGES = 3
 _JUDGING = ("verifier", "limits", "compile_flags", "sandbox")
@@ -71,6 +72,25 @@ def add_engine_version(store: RunStore, version: str, listener: Listener) -> Non
         versions = f"{known}{_THEN}{version}"
         listener(Note(f"note: the engine's version has changed, and the result names both: {versions}"))
         store.update_identity({**store.identity, "model": {**model, "engine_version": versions}})
+
+
+def add_load(store: RunStore, placement: Placement, seconds: float) -> None:
+    """Record that a session has loaded the model, and where it ran."""
+    model = store.identity["model"]
+    devices = distinct([*model.get(DEVICES, ()), asdict(placement)])
+    added = {DEVICES: devices, _LOAD_TIME: model.get(_LOAD_TIME, 0.0) + seconds}
+    store.update_identity({**store.identity, "model": {**model, **added}})
+
+
+def distinct(devices: Sequence[JSONObject]) -> list[JSONObject]:
+    """The entries of a model's `DEVICES` without repeats."""
+    return [device for number, device in enumerate(devices) if device not in devices[:number]]
+
+
+def load_time(*identities: JSONObject) -> float | None:
+    """The seconds that all sessions of these runs took to load their model; ``None`` if none recorded a load."""
+    times = [as_object(identity.get("model")).get(_LOAD_TIME) for identity in identities]
+    return sum(seconds for seconds in times if seconds is not None) or None
 
 
 def tiers_of(sandbox: Mapping[str, Any]) -> list[str]:

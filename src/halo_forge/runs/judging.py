@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import platform
 import threading
+import time
 from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import asdict, dataclass, replace
@@ -226,6 +227,7 @@ def judge_all(
     by_id = {problem.id: problem for problem in judging.problems.problems}
     verifier = judging.of_answers
     digest = verifier.digest if isinstance(verifier, ProtocolVerifier) else program_digest
+    counts.started = time.monotonic()  # the model has been loaded since
     counts.is_busy = lambda: judging.sandbox.is_busy
     counts.activities = judging.tasks.activities
     by_program = digest if judges_by_program(judging.verifier) else None

@@ -21,7 +21,7 @@ from halo_forge.result import Result
 from halo_forge.results import load_results
 from halo_forge.results.summary import summarize
 from halo_forge.results.tries import tries_of
-from halo_forge.runs.identity import run_differences, tiers_of, with_tiers
+from halo_forge.runs.identity import DEVICES, distinct, load_time, run_differences, tiers_of, with_tiers
 from halo_forge.runs.judging import as_judged, measured_sessions
 from halo_forge.runs.outputs import checked_page, refuse_inputs, result_file, safe_name
 from halo_forge.runs.pipeline import with_unjudgeable
@@ -136,6 +136,7 @@ def merge(
             metrics=[Metric.parse(name) for name in parts[0].result.metrics],
             prices=prices,
             measured=measured_sessions(store),
+            load_s=load_time(*(part.identity for part in parts)),
         )
         result = deliver(add_tries(result, problems, store, prices), problems, store, listener, go_on=_RESUME_ADVICE)
     if page is not None:
@@ -239,6 +240,8 @@ def _run_settings(parts: Sequence[_ShardResult], problems: ProblemSet, listener:
     run = {name: value for name, value in parts[0].result.run.items() if name != "shard"}
     if any(part.result.setting("model", "engine_version") != run["model"].get("engine_version") for part in parts):
         listener(Note("note: the engine's version differs between the parts; the result names that of the first"))
+    if devices := [one for part in parts for one in part.result.setting("model", DEVICES) or ()]:
+        run["model"] = {**run["model"], DEVICES: distinct(devices)}
     run["problems"] = {**run["problems"], **problems.summary()}
     run["tools"] = {name: version for part in parts for name, version in part.result.run["tools"].items()}
     run["sandbox"] = with_tiers(run["sandbox"], (t for part in parts for t in tiers_of(part.result.run["sandbox"])))

@@ -43,7 +43,11 @@ class _Failure:
 
 @dataclass(frozen=True, slots=True)
 class LaterTries:
-    """Runs the second and later tries of a run. `store` holds the run's first tries."""
+    """Runs the second and later tries of a run. `store` holds the run's first tries.
+
+    Attributes:
+        load: loads the model, which a resumed run may not have needed so far.
+    """
 
     kind: Feedback
     generate: Generate
@@ -51,6 +55,7 @@ class LaterTries:
     store: RunStore
     listener: Listener
     cancel: threading.Event
+    load: Callable[[], None]
 
     def run(self, first: Iterable[JudgedSample], tries: int) -> str | None:
         """Generate and judge the missing samples of tries 2 to `tries`.
@@ -86,6 +91,8 @@ class LaterTries:
         problems = {problem.id: problem for problem in self.judging.problems.problems}
         messages = self._messages([failures[key] for key in missing], problems)
         counts.to_generate, counts.already_generated = len(messages), len(failures) - len(missing)
+        if messages:
+            self.load()
 
         def generate() -> Iterator[Sample]:
             requests = (

@@ -191,10 +191,10 @@ class CacheOptions(Options):
 DOCTOR_HELP = """\
 Say what works on this machine, and what to install.
 
-The sandbox and the compilers are tried out. For engines and models it checks whether they are installed. With --cluster
-it says instead which machines of a Ray cluster can judge for this one.
+The sandbox and the compilers are tried out. For engines it checks whether they are installed and can use the GPU. With
+--cluster it says instead which machines of a Ray cluster can judge for this one.
 
-Exit status: 0 a sandbox works, 1 none does.
+Exit status: 0 a sandbox works, 1 none does. With --gpu: 0 all parts work, 1 one fails or none can use the GPU.
 """
 
 
@@ -202,4 +202,7 @@ Exit status: 0 a sandbox works, 1 none does.
 class DoctorOptions(Options):
     """The options of ``doctor``."""
 
+    gpu: Annotated[
+        bool, typer.Option("--gpu", help="Instead, generate, train and measure with a tiny model. Takes a few minutes.")
+    ] = False
     cluster: options.Cluster = None

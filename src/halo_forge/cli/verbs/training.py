@@ -232,6 +232,9 @@ class FullOptions(RaftOptions):
 
     prompts: Annotated[str, options.PROMPTS] = "demo"
     dry_run: options.DryRun = False
+    max_tokens: Annotated[
+        int | None, Option(metavar="N", help="The most tokens of one sample.", show_default="1,024 for demo, else 512")
+    ] = None
     output: Annotated[str | None, _FULL_DIRECTORY] = None
     train_prompts: Annotated[
         str | None,

@@ -25,8 +25,8 @@ from halo_forge.errors import ModelError, first_line
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, short_name
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter, Vocabulary, add_tokenizer
+from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.llamacpp import same_tokens
-from halo_forge.models.packages import require_packages
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 
 Array = np.ndarray[Any, Any]
@@ -55,7 +55,7 @@ def export_gguf(directory: Path, gguf: Path, file_type: str = "f16", tokenizer_f
             f"'{file_type}' is none of {types}; for other types use halo-forge models export, or llama.cpp's "
             "convert_hf_to_gguf.py and llama-quantize"
         )
-    require_packages(_PACKAGES, f"writing {gguf} needs")
+    require_training_packages(_PACKAGES, f"writing {gguf} needs")
     if (directory / ADAPTER_FILE).is_file():
         raise ModelError(f"{directory} is an adapter; give the directory of the merged weights")
     try:

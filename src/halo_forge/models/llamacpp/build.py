@@ -12,10 +12,12 @@ from typing import Protocol
 import httpx
 
 from halo_forge.errors import EngineError, TemplateRefused, first_line
+from halo_forge.models.base import Placement
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
 _REQUEST_TIMEOUT_S = 60
+_GPU_RESERVE = 3 * 2**29  # bytes of each GPU: llama.cpp's own margin of 1 GiB, and its buffers for computing
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +25,7 @@ class Gpu:
     name: str  # llama.cpp's, such as CUDA0 or Vulkan0
     free_bytes: int
     is_integrated: bool = False
+    product: str = ""
 
     @property
     def backend(self) -> str:
@@ -39,8 +42,23 @@ def used_gpus(listed: Sequence[Gpu]) -> tuple[Gpu, ...]:
     return tuple(gpu for gpu in preferred if gpu.backend == preferred[0].backend)
 
 
+def gpu_room(gpus: Sequence[Gpu]) -> int:
+    """The bytes that these GPUs have for weights and the KV cache."""
+    return sum(max(0, gpu.free_bytes - _GPU_RESERVE) for gpu in gpus)
+
+
+def placement(gpus: Sequence[Gpu], gpu_layers: int | None, layers: int | None) -> Placement:
+    """The `Placement` of a model for which llama.cpp had these GPUs."""
+    if not gpus or gpu_layers == 0:
+        return Placement("CPU", 0, layers) if gpus else Placement()
+    names = (f"{gpu.name} ({gpu.product})" if gpu.product else gpu.name for gpu in gpus)
+    return Placement(" and ".join(names), gpu_layers, layers)
+
+
 class RunningModel(ABC):
     """A running llama.cpp server with one GGUF file. It listens on loopback and requires the API key `key`."""
+
+    placement = Placement()
 
     def __init__(self, address: str, key: str) -> None:
         self.address = address
@@ -61,6 +79,10 @@ class RunningModel(ABC):
         """The id and the text of each token. Special tokens are parsed, but none is added."""
         answer = self.post("/tokenize", {"content": text, "parse_special": True, "with_pieces": True})
         return [(token["id"], str(token["piece"])) for token in answer.raise_for_status().json()["tokens"]]
+
+    def is_special(self, piece: str) -> bool:
+        """Whether the text of a token is that of a special token."""
+        return len(self.post("/tokenize", {"content": piece, "parse_special": False}).json()["tokens"]) > 1
 
     def render(
         self, messages: list[JSONObject], arguments: JSONObject, about: str, tools: JSONObject | None = None

@@ -7,7 +7,9 @@ On a CPU, a sample's text depends only on its seed, not on the rest of the batch
 was measured to be necessary: no flash attention; a separate KV cache for each slot (``kv_unified`` off, and no reuse of
 cached prompts); and only one prompt at a time, because prompts that share a step are split at points that depend on
 their lengths. With weights in float32 or float16, and on a GPU, the order of llama.cpp's sums depends on how many
-samples share a step, so `ModelInfo.deterministic` is false. A GPU gets flash attention and all prompts at once.
+samples share a step, so `ModelInfo.deterministic` is false. A GPU gets flash attention, all prompts at once, and
+a unified cache. With separate caches, a pass of the model covers only slots with consecutive numbers, so each idle slot
+would add a pass.
 
 `SamplingSettings.reuses_prompts` gives all three up for speed, so that texts depend on more than the seed. Each
 conversation then keeps one slot.
@@ -20,8 +22,8 @@ removes some of the marks around thinking. llama.cpp ends the thinking when its 
 only used for tool calls, and with a thinking budget for ``<think>``, because it closes the tag with the same white
 space as the template.
 
-Limits: weights are loaded with the first sample. Token ids are not available. A call notices `cancel` only at its next
-token, so its thread may outlive `generate` while a long prompt is processed. GPUs are untested.
+Limits: token ids are not available. A call notices `cancel` only at its next token, so its thread may outlive
+`generate` while a long prompt is processed.
 """
 
 from __future__ import annotations
@@ -31,6 +33,7 @@ import os
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -38,14 +41,15 @@ from typing import Any
 from halo_forge import thinking
 from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused
 from halo_forge.models import prompting
-from halo_forge.models.base import OFF, Capabilities, ModelInfo, SamplingSettings, split_requests
+from halo_forge.models.base import OFF, Capabilities, ModelInfo, Placement, SamplingSettings, split_requests
 from halo_forge.models.gguf import file_size, read_header, sha256_of
 from halo_forge.models.llamacpp import library
 from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, used_gpus
-from halo_forge.models.llamacpp.options import CACHE_BYTES, LlamaOptions
+from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.stream import Stream
 from halo_forge.models.messages import Prompt, Reply, Request, Tool
 from halo_forge.models.request_pool import ThreadRequestPool
+from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import JSONObject, PromptStyle
 
 _SLOTS, _GPU_SLOTS = 16, 64
@@ -53,6 +57,8 @@ _LLAMA_CPP_NAMES = {"repetition_penalty": "repeat_penalty"}  # of settings that 
 _SAMPLES_PER_REQUEST = 4  # they share the processing of their prompt
 _CACHE_SHARE = 0.25  # of the machine's memory, for the keys and values of all slots
 _GPU_CACHE_SHARE = 0.5  # of the GPUs' memory that the weights leave free
+# Tokens that are this much less probable than the first choice. A million of them are less than float32 can add to 1.
+_NEGLIGIBLE = 2.0**-44
 _DEFAULT_CONTEXT = 4096  # if the file does not give one
 _TOOL_ADVICE = "give it a chat template that handles tools with --engine-option chat_template=FILE"
 _TEST_TOOL = Tool("test", "Shows whether the template prints tools", {"type": "object", "properties": {}})
@@ -70,7 +76,7 @@ class LlamaCppEngine:
         build: Build | None = None,
         options: LlamaOptions | None = None,
     ) -> None:
-        """Read the file's header. The weights are loaded with the first sample.
+        """Read the file's header. `load_model` loads the weights.
 
         The arguments are those of `halo_forge.models.registry.EngineRequest`, with its options parsed. The
         `build` is our own by default.
@@ -88,9 +94,10 @@ class LlamaCppEngine:
         self.device = " and ".join(gpu.name for gpu in gpus) or "CPU"
         if settings.reuses_prompts and self.on_processors:
             self._options = options.for_long_prompts()
-        cache_scale = CACHE_BYTES[options.cache_type or "f16"] / CACHE_BYTES["f16"]
-        slot_bytes = int(self._context * header.cache_bytes_per_token * cache_scale)
-        self._slots = options.slots or _slots(slot_bytes, file_size(path), gpus)
+        # In a unified cache, every token pays for the long conversations of others, and no slot has a limit of its own.
+        if gpus and options.kv_unified is None and not settings.reuses_prompts and options.context is None:
+            self._options = replace(options, kv_unified=True)
+        self._slots = options.slots or _slots(options.cache_bytes(self._context, header), file_size(path), gpus)
         chats = header.has_chat_template or options.chat_template is not None
         self._style = prompting.style_of(settings, PromptStyle.CHAT if chats else PromptStyle.COMPLETION)
         backend = f"[{gpus[0].backend}]" if gpus else ""
@@ -101,22 +108,32 @@ class LlamaCppEngine:
             engine=build.engine,
             engine_version=f"{build.program}{backend} {build.version}{options.shown}",
             sha256=sha256_of(path),
-            deterministic=build.is_pinned and not (gpus or header.has_plain_floats or options.flash_attention),
+            deterministic=build.is_pinned
+            and not (gpus or header.has_plain_floats or options.flash_attention or options.kv_unified),
         )
         self._model: RunningModel | None = None
         self._mark_tokens: dict[thinking.Marks, list[str]] = {}
         self._parser_knows_think = False
+        self._turn_ends: list[str] = []  # that llama.cpp does not know
+        self._has_checked_tools = False
+
+    def load_model(self, cancel: threading.Event) -> Placement:
+        if self._model is None:
+            self._model = self._load(cancel)
+            self.on_processors = self._model.placement.device == "CPU"
+        return self._model.placement
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
         source = iter(requests)
         first = next(source, None)
         if first is None or cancel.is_set():
             return
-        if self._model is None:
-            try:
-                self._model = self._load(cancel)
-            except Cancelled:
-                return
+        try:
+            self.load_model(cancel)
+        except Cancelled:
+            return
+        assert self._model is not None
+        self._check_template_shows_tools(self._model)
         groups = itertools.chain.from_iterable(map(self._split, itertools.chain([first], source)))
         yield from ThreadRequestPool(groups, partial(self._answer, self._model), self._slots, cancel).samples()
 
@@ -130,8 +147,9 @@ class LlamaCppEngine:
         with ExitStack() as on_failure:
             on_failure.callback(model.close)
             prompting.check_switches(self.settings, model.render, self.info.name)
-            self._check_template_shows_tools(model)
             self._mark_tokens = _mark_tokens(model)
+            if self._style is PromptStyle.CHAT:
+                self._turn_ends = _unknown_turn_ends(model, self.settings.template_arguments)
             if (
                 self._build.is_pinned
                 and self.settings.think_budget is not None
@@ -142,11 +160,12 @@ class LlamaCppEngine:
         return model
 
     def _check_template_shows_tools(self, model: RunningModel) -> None:
-        if not self.settings.offers_tools:
+        if not self.settings.offers_tools or self._has_checked_tools:
             return
         messages, tools = [{"role": "user", "content": "?"}], {"tools": [_TEST_TOOL.as_dict()]}
         if _TEST_TOOL.description not in model.render(messages, self.settings.template_arguments, "a tool", tools):
             raise NoToolCalls(f"the chat template of {self.info.name} ignores tools")
+        self._has_checked_tools = True
 
     def _split(self, request: Request) -> Iterator[Request]:
         """Split a request into smaller ones for llama.cpp.
@@ -217,20 +236,11 @@ class LlamaCppEngine:
             "n": request.count,
             "seed": prompt.seed_of(request.first_index),  # choice i gets seed + i
             "max_tokens": settings.max_total_tokens,
-            "samplers": [
-                "penalties",
-                "temperature",
-                "top_k",
-                "top_p",
-                "min_p",
-            ],  # only these are applied, in this order
-            "temperature": settings.temperature,
-            "top_p": settings.top_p,
-            **{_LLAMA_CPP_NAMES.get(name, name): value for name, value in (OFF | settings.in_use(OFF)).items()},
+            **sampler_fields(settings),
             "repeat_last_n": self._context,  # for both penalties; 64 by default
-            "stop": [] if has_own_stops else list(prompt.stop(self._style)),
+            "stop": [*(() if has_own_stops else prompt.stop(self._style)), *self._turn_ends],
             "timings_per_token": has_own_stops or bool(prompt.tools),
-            "preserved_tokens": [token for tokens in self._mark_tokens.values() for token in tokens],
+            "preserved_tokens": [*itertools.chain(*self._mark_tokens.values()), *self._turn_ends],
             "cache_prompt": prompt.lane is not None,
             # By itself, llama.cpp would give a new conversation the slot of one that is between two turns.
             **({} if prompt.lane is None else {"id_slot": prompt.lane % self._slots}),
@@ -271,6 +281,40 @@ class LlamaCppEngine:
             budget["reasoning_budget_start_tag"] = marks.start
             return {**chat, **budget}, ""
         return {"prompt": text, **budget}, opened
+
+
+def sampler_fields(settings: SamplingSettings) -> JSONObject:
+    """The request's fields for llama.cpp's samplers. Only those that are listed are applied, in their order.
+
+    One thread samples for all slots, and computing the probabilities of a whole vocabulary limits the speed of a GPU.
+    So if min-p is free, it first drops the `_NEGLIGIBLE` tokens, which needs only a comparison for each.
+    """
+    fields: JSONObject = {
+        "samplers": ["penalties", "temperature", "top_k", "top_p", "min_p"],
+        "temperature": settings.temperature,
+        "top_p": settings.top_p,
+        **{_LLAMA_CPP_NAMES.get(name, name): value for name, value in (OFF | settings.in_use(OFF)).items()},
+    }
+    if settings.min_p is None and settings.top_k is None and speedups_enabled():
+        fields["samplers"] = ["penalties", "min_p", "temperature", "top_p"]
+        fields["min_p"] = _NEGLIGIBLE**settings.temperature  # the ratio before the temperature is applied
+    return fields
+
+
+def _unknown_turn_ends(model: RunningModel, arguments: JSONObject) -> list[str]:
+    """The special token with which the chat template ends an answer, if llama.cpp would generate past it."""
+    answer = "an answer"
+    turns = (("user", "a question"), ("assistant", answer), ("user", "another question"))
+    try:
+        text = model.render([{"role": role, "content": content} for role, content in turns], arguments, "a question")
+    except TemplateRefused:
+        return []
+    after = model.tokenize(text.rpartition(answer)[2].strip()) if answer in text else []
+    if not after or thinking.is_mark(after[0][1]) or not model.is_special(after[0][1]):
+        return []
+    token, piece = after[0]
+    forced = {"prompt": "?", "n_predict": 2, "temperature": 0, "logit_bias": [[token, 1e4]], "cache_prompt": False}
+    return [piece] if model.post("/completion", forced).json().get("stop_type") == "limit" else []
 
 
 def _mark_tokens(model: RunningModel) -> dict[thinking.Marks, list[str]]:

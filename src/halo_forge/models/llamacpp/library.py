@@ -10,15 +10,16 @@ import os
 import secrets
 import threading
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
+from dataclasses import replace
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import wait_briefly
-from halo_forge.models.gguf import read_header
-from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel
+from halo_forge.models.gguf import file_size, read_header
+from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, gpu_room, placement, used_gpus
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
@@ -43,7 +44,7 @@ def gpus() -> list[Gpu]:
     import xllamacpp
 
     return [
-        Gpu(device["name"], device["memory_free"], is_integrated=device["type"].name == _INTEGRATED)
+        Gpu(device["name"], device["memory_free"], device["type"].name == _INTEGRATED, device["description"])
         for device in xllamacpp.get_device_info()
         if device["type"].name in (_DISCRETE, _INTEGRATED)
     ]
@@ -66,7 +67,7 @@ def parameters(path: Path, context: int, slots: int, *, on_gpu: bool, options: L
         _apply(options, params)
     params.reasoning_format = xllamacpp.common_reasoning_format.COMMON_REASONING_FORMAT_NONE
     params.sampling.generation_prompt = ALWAYS_OPENED
-    params.kv_unified = False
+    params.kv_unified = options is not None and bool(options.kv_unified)
     params.cache_prompt = False
     params.cache_ram_mib = 0
     params.hostnames = ["127.0.0.1"]
@@ -135,9 +136,32 @@ def build() -> Build:
     found = tuple(gpus())
 
     def load(path: Path, context: int, slots: int, options: LlamaOptions, cancel: threading.Event) -> LoadedModel:
-        return LoadedModel(path, context, slots, on_gpu=bool(found) and options.gpu_layers != 0, options=options)
+        if found and options.gpu_layers != 0:
+            return _load_on_gpus(path, context, slots, options, used_gpus(found))
+        return LoadedModel(path, context, slots, options=options)
 
     return Build("llamacpp", "xllamacpp", version("xllamacpp"), found, load, is_pinned=True)
+
+
+def _load_on_gpus(path: Path, context: int, slots: int, options: LlamaOptions, used: tuple[Gpu, ...]) -> LoadedModel:
+    """Load a model with the user's number of layers on the GPUs, or with as many as fit.
+
+    llama.cpp's own fitting gives up in xllamacpp, which does not provide the buffer that it needs.
+    """
+    header, weights, room = read_header(path), file_size(path), gpu_room(used)
+
+    def load(layers: int) -> LoadedModel:
+        model = LoadedModel(path, context, slots, on_gpu=True, options=replace(options, gpu_layers=layers))
+        model.placement = placement(used, min(layers, header.layers), header.layers)
+        return model
+
+    if options.gpu_layers is not None:
+        return load(options.gpu_layers)
+    fitting = header.layers * room // (weights + options.cache_bytes(context * slots, header))
+    if fitting < header.layers and weights <= room:
+        with suppress(ModelError):  # the estimate of the cache may be several times too high
+            return load(header.layers)
+    return load(min(fitting, header.layers))
 
 
 def tokenize(path: Path, text: str) -> list[int]:

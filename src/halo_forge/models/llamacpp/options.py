@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.errors import ModelError, did_you_mean, quote
+from halo_forge.models.gguf import GGUFHeader
 
 CACHE_BYTES = {
     "f32": 4.0,
@@ -59,6 +60,7 @@ class LlamaOptions:
         flash_attention: whether flash attention is used.
         chat_template: a Jinja file that replaces the model's own chat template.
         ubatch_size: how many tokens of a prompt are computed at once.
+        kv_unified: whether all slots share one KV cache.
     """
 
     context: int | None = None
@@ -69,6 +71,7 @@ class LlamaOptions:
     flash_attention: bool | None = None
     chat_template: Path | None = None
     ubatch_size: int | None = None
+    kv_unified: bool | None = None
 
     @classmethod
     def parse(cls, given: Mapping[str, str]) -> LlamaOptions:
@@ -113,6 +116,10 @@ class LlamaOptions:
         Small batches can make a prompt ten times as slow, and attention without flash needs gigabytes for a long one.
         """
         return replace(self, flash_attention=self.flash_attention is not False, ubatch_size=self.ubatch_size or _UBATCH)
+
+    def cache_bytes(self, tokens: int, header: GGUFHeader) -> int:
+        """The size of a KV cache for so many tokens; less is needed if some layers have no full attention."""
+        return int(tokens * header.cache_bytes_per_token * CACHE_BYTES[self.cache_type or "f16"] / CACHE_BYTES["f16"])
 
     @property
     def template(self) -> str | None:

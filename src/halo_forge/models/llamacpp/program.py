@@ -21,6 +21,7 @@ import socket
 import subprocess
 import tempfile
 import threading
+import time
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from functools import partial
@@ -29,9 +30,10 @@ from pathlib import Path
 import httpx
 
 from halo_forge._util.child import Child
+from halo_forge._util.hangs import HangWatch
 from halo_forge.errors import Cancelled, EngineError, EngineUnfit, ModelError, first_line, last_line
 from halo_forge.models.base import wait_briefly
-from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel
+from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, placement, used_gpus
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
@@ -40,10 +42,13 @@ _log = logging.getLogger(__name__)
 NAME = "llama-server"
 _QUERY_TIMEOUT_S = 60.0  # a GPU's driver may take long to start
 _BLAS_BATCH = 32  # from this many tokens on, a BLAS build rounds differently, so a text would depend on its batch
-_POLL_S = 0.05
+_POLL_S, _LONGEST_POLL_S = 0.05, 2.0  # frequent requests would make a hung server look busy
 _EXIT_WAIT_S = 5.0  # how long a dying server may take to exit after its connections close
 _PORT_ATTEMPTS = 3  # another program may take a free port before the server binds it
-_LOG_TAIL_BYTES = 16_384
+_LOG_TAIL_BYTES, _LOG_BYTES = 16_384, 16 * 2**20
+# From this build on, the layers are only logged at level 4. In older ones, that level has lines for every token.
+_QUIET_BUILD = 9222
+_OFFLOADED = re.compile(rb"offloaded (\d+)/(\d+) layers to GPU")
 _DEVICE = re.compile(r"^\s+(\w+): (.*) \((\d+) MiB, (\d+) MiB free\)", re.MULTILINE)
 _NO_GPU = re.compile(r"^(CPU|BLAS|RPC)|llvmpipe")
 # The list does not mark integrated GPUs. Vulkan's log does, if it is shown; otherwise they are recognised by name.
@@ -54,6 +59,7 @@ _INTEGRATED = re.compile(
     re.IGNORECASE,
 )
 _CAUSE = re.compile(r"error|failed|out of memory|unknown|invalid|couldn't", re.IGNORECASE)
+_INFORMATION = re.compile(r"[\d.]+ [ID] ")  # a time and a level
 
 
 def build() -> Build:
@@ -72,14 +78,16 @@ def build() -> Build:
     if files := _config_files():
         version += f", config.ini {hashlib.sha256(b''.join(files.values())).hexdigest()[:8]}"
     found = listed_gpus(_output(program, "--list-devices"))
-    return Build(NAME, NAME, version, found, partial(_load, program, on_gpu=bool(found)), is_pinned=False)
+    number = re.search(r"^\d+(?= )|(?<=build )\d+", stated[1]) if stated else None
+    is_quiet = number is None or not 1 < int(number[0]) < _QUIET_BUILD  # a build without git's history has 0 or 1
+    return Build(NAME, NAME, version, found, partial(_load, program, found, is_quiet), is_pinned=False)
 
 
 def listed_gpus(listing: str) -> tuple[Gpu, ...]:
     """The GPUs in the output of ``--list-devices``."""
     sharing = {f"Vulkan{number}" for number in _SHARES_MEMORY.findall(listing)}
     return tuple(
-        Gpu(name, int(free_mb) << 20, is_integrated=name in sharing or _INTEGRATED.search(about) is not None)
+        Gpu(name, int(free_mb) << 20, name in sharing or _INTEGRATED.search(about) is not None, about)
         for name, about, total_mb, free_mb in _DEVICE.findall(listing)
         if int(total_mb) and not _NO_GPU.search(f"{name} {about}")
     )
@@ -112,29 +120,41 @@ class _StartedModel(RunningModel):
             port = probe.getsockname()[1]
         key, self._alias = secrets.token_hex(16), secrets.token_hex(8)
         super().__init__(f"http://127.0.0.1:{port}", key)
-        self._log = tempfile.TemporaryFile()  # noqa: SIM115
+        self._log = tempfile.TemporaryFile("a+b")  # noqa: SIM115
         listening = ["--host", "127.0.0.1", "--port", str(port), "--alias", self._alias]
         environment = {**_environment(), "LLAMA_API_KEY": key}
         self._child = Child([*command, *listening], stdout=self._log, stderr=self._log, env=environment)
         self.process = self._child.process
+        self._awaited = {threading.get_ident()}  # the threads that wait for the server
+        self._watch = HangWatch(self._child, self._log.fileno(), lambda: bool(self._awaited))
 
     def wait_until_loaded(self, cancel: threading.Event) -> bool:
         """Wait until the model is loaded, and return False if the server exits first.
 
         The server's random alias proves that the answer does not come from another program on the same port.
         """
+        started = time.monotonic()
         while self.process.poll() is None:
             with suppress(httpx.HTTPError):
                 if self._alias in self._client.get("/v1/models").text and self._client.get("/health").is_success:
+                    self._awaited.clear()
                     return True
-            if cancel.wait(_POLL_S):
+            if cancel.wait(min(_LONGEST_POLL_S, max(_POLL_S, (time.monotonic() - started) / 10))):
                 raise Cancelled("stopped")
         return False
 
+    def offloaded(self) -> tuple[int, int] | tuple[None, None]:
+        """How many layers are on the GPU, and of how many. The log's earlier lines are about attempts to fit them."""
+        found = _OFFLOADED.findall(os.pread(self._log.fileno(), _LOG_BYTES, 0))
+        return (int(found[-1][0]), int(found[-1][1])) if found else (None, None)
+
     def generate(self, body: JSONObject, receive: Callable[[JSONObject], bool]) -> None:
         route = "/v1/chat/completions" if "messages" in body else "/v1/completions"
+        if os.fstat(self._log.fileno()).st_size > _LOG_BYTES:
+            self._log.truncate(0)
+        self._awaited.add(threading.get_ident())
         try:
-            # No timeout: a long prompt may take any time, and a server that dies closes the connection.
+            # No timeout: a long prompt may take any time. A server that dies or hangs closes the connection.
             with self._client.stream("POST", route, json=body, timeout=None) as response:
                 if response.is_error:
                     receive(json.loads(response.read()))
@@ -146,6 +166,8 @@ class _StartedModel(RunningModel):
                         return
         except httpx.HTTPError as error:
             raise EngineError(self.failure_reason(error)) from error
+        finally:
+            self._awaited.discard(threading.get_ident())
 
     def failure_reason(self, error: httpx.HTTPError) -> str:
         with suppress(subprocess.TimeoutExpired):
@@ -154,32 +176,47 @@ class _StartedModel(RunningModel):
 
     def why_ended(self) -> str:
         """How the server ended, with the line of its log that says why."""
+        if self._watch.reason is not None:
+            return f"{NAME} {self._watch.reason}"
         status = self.process.returncode
         if status < 0:
             return f"{NAME} was ended by {signal.Signals(-status).name}; is memory short?"
         descriptor = self._log.fileno()
         tail = os.pread(descriptor, _LOG_TAIL_BYTES, max(0, os.fstat(descriptor).st_size - _LOG_TAIL_BYTES))
-        causes = filter(_CAUSE.search, tail.decode(errors="replace").splitlines())
+        lines = tail.decode(errors="replace").splitlines()
+        causes = (line for line in lines if _CAUSE.search(line) and not _INFORMATION.match(line))
         return f"{NAME} ended with status {status}: {' '.join(next(causes, last_line(tail)).split())}"
 
     def close(self) -> None:
+        self._watch.close()
         self._child.close()  # the server has nothing to save
         self._log.close()
         super().close()
 
 
 def _load(
-    program: str, path: Path, context: int, slots: int, options: LlamaOptions, cancel: threading.Event, *, on_gpu: bool
+    program: str,
+    listed: tuple[Gpu, ...],
+    is_quiet: bool,
+    path: Path,
+    context: int,
+    slots: int,
+    options: LlamaOptions,
+    cancel: threading.Event,
 ) -> RunningModel:
+    used = () if options.gpu_layers == 0 else used_gpus(listed)
     for file in _config_files():
         _log.warning("%s may take options from %s, which can change the model's text", NAME, file)
     command = [program, "--model", str(path), "--ctx-size", str(context * slots), "--parallel", str(slots)]
-    command += _arguments(_output(program, "--help"), options, on_gpu=on_gpu and options.gpu_layers != 0)
+    command += _arguments(_output(program, "--help"), options, on_gpu=bool(used))
+    if used and is_quiet:
+        command += ["--verbosity", "4"]
     for _ in range(_PORT_ATTEMPTS):
         with ExitStack() as on_failure:
             model = _StartedModel(command)
             on_failure.callback(model.close)
             if model.wait_until_loaded(cancel):
+                model.placement = placement(used, *model.offloaded())
                 on_failure.pop_all()
                 return model
             why = model.why_ended()
@@ -196,7 +233,7 @@ def _arguments(help_text: str, options: LlamaOptions, *, on_gpu: bool) -> list[s
     wanted: dict[str, list[str]] = {
         "--jinja": [],
         "--reasoning-format": ["none"],
-        "--no-kv-unified": [],
+        "--kv-unified" if options.kv_unified else "--no-kv-unified": [],
         "--no-context-shift": [],
         "--cache-ram": ["0"],
         "--no-warmup": [],

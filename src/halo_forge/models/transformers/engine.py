@@ -33,6 +33,7 @@ from halo_forge.models.transformers.load import (
     context_of,
     free_memory,
     load,
+    placement_on,
     read_config,
     read_prompt_tokenizer,
 )
@@ -75,6 +76,7 @@ class TransformersEngine(DecoderEngine):
         info = weights.info(path, name, source, "transformers", version)
         self.on_processors = device == "cpu"
         self.device, self.context_length = device, context_of(config)
+        self.placement = placement_on(device)
         longest = max_sequence_length(longest_prompt // 2, settings, longest_answer)  # assumes two bytes per token
         super().__init__(
             info,

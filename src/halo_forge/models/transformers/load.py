@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import logging
 import os
-import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib.util import find_spec
@@ -26,9 +25,11 @@ from transformers.quantizers import AutoQuantizationConfig
 
 from halo_forge.errors import ModelError, first_line, pip_install
 from halo_forge.models import triton
-from halo_forge.models.base import SamplingSettings
-from halo_forge.models.directories import Checkpoint, weight_bytes
+from halo_forge.models.base import Placement, SamplingSettings
+from halo_forge.models.directories import Checkpoint, weight_bytes, weight_files
+from halo_forge.models.gpu import STRIX_HALO, machine_gpu
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.transformers import adapters
 
 _DEFAULT_CONTEXT = 4096  # if the configuration does not give one
 _BITSANDBYTES = "bitsandbytes"
@@ -128,7 +129,15 @@ def choose_device() -> str:
         return "cpu"
     if (advice := triton.advice()) is not None:
         logging.getLogger(__name__).warning("the model may fail to run: %s", advice)
+    if (gpu := machine_gpu()) is not None and gpu.target == STRIX_HALO:
+        # Up to torch 2.9, attention would otherwise need memory in the square of the length.
+        os.environ.setdefault("TORCH_ROCM_AOTRITON_ENABLE_EXPERIMENTAL", "1")
     return "cuda"
+
+
+def placement_on(device: str) -> Placement:
+    """The `Placement` of a model that is on one device of torch as a whole."""
+    return Placement() if device == "cpu" else Placement(f"{device} ({torch.cuda.get_device_properties(0).name})")
 
 
 def choose_dtype(config: Any, weights: Checkpoint, device: str) -> str:
@@ -182,13 +191,13 @@ def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool =
     converts = quantized and _converts_at_loading(config)
     keep = quantized and keep_quantized and not weights.adapters
     with _errors_about(weights.top):
-        if keep:
-            arguments: dict[str, Any] = {"device_map": device}
-        else:
-            arguments = _conversion(weights, config, converts) if quantized else {}
+        if quantized and not keep:
+            arguments = _conversion(weights, config, converts)
+        else:  # straight to the GPU, which may have more memory than the machine
+            arguments = {} if device == "cpu" and not keep else {"device_map": device}
         model, found = _model_class(config).from_pretrained(
             weights.base,
-            dtype=torch.float32 if weights.adapters else wanted,  # merged in full precision, then rounded
+            dtype=torch.promote_types(stored_dtype(config), wanted) if weights.adapters else wanted,  # rounded once
             local_files_only=True,
             output_loading_info=True,
             **arguments,
@@ -196,8 +205,8 @@ def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool =
         if not keep and getattr(model, "hf_quantizer", None) is not None:
             model = model.dequantize(model.dtype)
         for adapter in weights.adapters:
-            model = _merged(model, adapter)
-        model = model.eval() if keep else model.to(device=device, dtype=wanted).eval()
+            model = adapters.merged(adapters.with_adapter(model, adapter))
+        model = model.eval() if keep else cast(model, wanted).to(device).eval()
     if missing := sorted(found["missing_keys"]):
         raise ModelError(
             f"{weights.base}: {len(missing)} tensors are missing ({missing[0]}, …); copy the directory again"
@@ -205,36 +214,28 @@ def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool =
     return model
 
 
-def _merged(model: Any, adapter: Path) -> Any:
-    """The model with an adapter merged into its weights, so that it computes what it did with the adapter on top."""
-    import peft
+def cast(model: Any, dtype: Any) -> Any:
+    """The model with its weights in `dtype`, as transformers would load it.
 
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", FutureWarning)  # from PEFT's use of transformers; users cannot fix it
-        warnings.filterwarnings("ignore", ".*tie_word_embeddings")  # handled below
-        adapted = peft.PeftModel.from_pretrained(model, adapter, local_files_only=True)
-        _untie_adapted_layers(model)
-        merged = adapted.merge_and_unload(safe_merge=True)
-    output = merged.get_output_embeddings()
-    if output is not None and not torch.equal(output.weight, merged.get_input_embeddings().weight):
-        merged.config.tie_word_embeddings = False  # or the output layer would be lost when the model is saved
-        merged.config.get_text_config().tie_word_embeddings = False
-    return merged
-
-
-def _untie_adapted_layers(model: Any) -> None:
-    """Give the output layer weights of its own if it shares the embeddings', and an adapter changes one of the two.
-
-    Merging adds to a layer's weights in place, which would change the other layer too.
+    Torch's own cast would also round what has to stay in float32: rotary frequencies, and the routers of some models.
     """
-    from peft.tuners.tuners_utils import BaseTunerLayer
+    kept = {*(model._keep_in_fp32_modules_strict or ())} if dtype != torch.float32 else set()
+    if dtype == torch.float16:
+        kept |= {*(model._keep_in_fp32_modules or ())}
+    for name, weights in model.named_parameters():
+        if weights.is_floating_point() and not any(part in name for part in kept):
+            weights.data = weights.data.to(dtype)
+    model.config.dtype = dtype
+    return model
 
-    layers = [model.get_input_embeddings(), model.get_output_embeddings()]
-    if layers[1] is None or not any(isinstance(layer, BaseTunerLayer) for layer in layers):
-        return
-    embeddings, output = (layer.get_base_layer() if isinstance(layer, BaseTunerLayer) else layer for layer in layers)
-    if output.weight.data_ptr() == embeddings.weight.data_ptr():
-        output.weight = torch.nn.Parameter(output.weight.detach().clone(), requires_grad=False)
+
+def layer_names(weights: Checkpoint, config: Any) -> set[str]:
+    """The names of a model's layers, both in its files and in the class that its configuration names."""
+    with _errors_about(weights.base), torch.device("meta"):
+        named = getattr(transformers, (config.architectures or [""])[0], None)
+        model = _model_class(config).from_config(config) if named is None else named(config)
+        stored = adapters.tensor_shapes(weight_files(weights.base))
+    return {*dict(model.named_modules()), *(name.rpartition(".")[0] for name in stored)}
 
 
 def _conversion(weights: Checkpoint, config: Any, converts: bool) -> dict[str, Any]:

@@ -29,12 +29,17 @@ def main() -> None:
     wait_briefly()
     answers = os.fdopen(os.dup(sys.stdout.fileno()), "w")
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # keeps the output of libraries out of the answers
+    # vLLM forks its engine, and a fork first closes standard input. It would wait for ever for that stream's lock, if
+    # the thread below held it.
+    messages = os.fdopen(os.dup(sys.stdin.fileno()))
+    with open(os.devnull) as nothing:
+        os.dup2(nothing.fileno(), sys.stdin.fileno())
 
     def send(message: JSONObject) -> None:
         print(json.dumps(message), file=answers, flush=True)
 
     inbox: queue.SimpleQueue[JSONObject | None] = queue.SimpleQueue()
-    threading.Thread(target=_listen, args=(sys.stdin, inbox), daemon=True).start()
+    threading.Thread(target=_listen, args=(messages, inbox), daemon=True).start()
     try:
         opening = inbox.get()
         if opening is not None:

@@ -30,6 +30,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.child import Child, python_module
+from halo_forge._util.hangs import HangWatch
 from halo_forge.errors import ModelError
 from halo_forge.models.request_pool import JOIN_TIMEOUT_S
 from halo_forge.types import JSONObject
@@ -40,6 +41,9 @@ _ERROR = re.compile(r"(?:^|\s)(?:[\w.]*\.)?((?:\w+Error|\w*Exception): .+)$")
 # These refer to another error of the log.
 _SECONDARY = re.compile("root cause|stack trace|EngineDead|EngineCore failed")
 _TOO_MANY_SEQUENCES = re.compile(r"max_num_seqs \(\d+\) exceeds available Mamba cache blocks \((\d+)\)")
+_TOO_LITTLE_FREE = re.compile(r"Free memory on device \S+ \(([\d.]+)/([\d.]+) GiB\) on startup")
+_HEADROOM = 0.04  # of a GPU's memory, for the programs that share it
+_LONGEST_TEMP = 40  # characters. vLLM's sockets are below that directory, and their paths may have only 107
 
 
 class VllmProcess:
@@ -47,7 +51,8 @@ class VllmProcess:
 
     def __init__(self, opening: JSONObject, environment: Mapping[str, str]) -> None:
         """Start the process, with additional variables, and send the first message. The model loads meanwhile."""
-        self._temp_directory = tempfile.TemporaryDirectory(prefix="halo-forge-vllm-", ignore_cleanup_errors=True)
+        parent = None if len(tempfile.gettempdir()) <= _LONGEST_TEMP else "/tmp"
+        self._temp_directory = tempfile.TemporaryDirectory("", "halo-forge-vllm-", parent, ignore_cleanup_errors=True)
         self._log = tempfile.TemporaryFile(dir=self._temp_directory.name)  # noqa: SIM115, closed in `close`
         self._inbox: queue.SimpleQueue[JSONObject | None] = queue.SimpleQueue()
         self._child = Child(
@@ -60,6 +65,9 @@ class VllmProcess:
             env={**os.environ, **environment, "TMPDIR": self._temp_directory.name},
         )
         self._process = self._child.process
+        self._is_ready = False
+        self._unanswered: set[int] = set()
+        self._watch = HangWatch(self._child, self._log.fileno(), lambda: not self._is_ready or bool(self._unanswered))
         self._listener = threading.Thread(target=self._listen, name="halo-forge-vllm", daemon=True)
         self._listener.start()
         self.send(opening)
@@ -67,6 +75,9 @@ class VllmProcess:
     def send(self, message: JSONObject) -> None:
         """Send a message. If the process has ended, nothing is raised here: `receive` reports it."""
         assert self._process.stdin is not None
+        if "ask" in message:
+            self._unanswered.add(message["ask"])
+        self._unanswered.difference_update(message.get("drop", ()))
         with suppress(BrokenPipeError):
             print(json.dumps(message), file=self._process.stdin, flush=True)
 
@@ -75,9 +86,13 @@ class VllmProcess:
         try:
             message = self._inbox.get(timeout=timeout_s)
         except queue.Empty:
+            if self._process.poll() is not None:
+                self._child.kill()  # its forks keep the pipe open
             return None
         if message is None:
             status = self._process.wait()
+            if self._watch.reason is not None:
+                return {"failed": f"it {self._watch.reason}"}
             if status == -signal.SIGKILL:
                 return {"failed": "its process was killed, as the system does when memory runs out"}
             return {"failed": self._last_error() or f"its process ended with status {status}"}
@@ -93,6 +108,7 @@ class VllmProcess:
         assert self._process.stdout is not None
         with suppress(BrokenPipeError):
             self._process.stdin.close()
+        self._watch.close()
         self._listener.join(timeout_s)
         self._child.close()
         self._listener.join(JOIN_TIMEOUT_S)
@@ -104,7 +120,10 @@ class VllmProcess:
         assert self._process.stdout is not None
         for line in self._process.stdout:
             if line.endswith("\n"):  # otherwise vLLM was killed while writing the line
-                self._inbox.put(json.loads(line))
+                message = json.loads(line)
+                self._is_ready = True
+                self._unanswered.discard(message.get("done"))
+                self._inbox.put(message)
         self._inbox.put(None)
 
     def _last_error(self) -> str | None:
@@ -115,13 +134,14 @@ class VllmProcess:
         return errors[-1] if errors else None
 
 
-def sequences_that_fit(reason: str) -> int | None:
-    """A ``max_num_seqs`` that fits, from vLLM's error about a hybrid (Mamba) model; ``None`` for other errors.
-
-    It is a tenth below the number of cache blocks in the error, because that number varies between starts.
-    """
-    found = _TOO_MANY_SEQUENCES.search(reason)
-    return None if found is None else int(found[1]) - int(found[1]) // 10
+def options_that_fit(reason: str) -> JSONObject:
+    """The options with which vLLM may start after this error; empty if none is known."""
+    if found := _TOO_MANY_SEQUENCES.search(reason):  # a hybrid model. Its number of blocks varies between starts
+        return {"max_num_seqs": int(found[1]) - int(found[1]) // 10}
+    if found := _TOO_LITTLE_FREE.search(reason):  # a desktop, for example, holds more than vLLM leaves by default
+        share = round(float(found[1]) / float(found[2]) - _HEADROOM, 2)
+        return {"gpu_memory_utilization": share} if share > 0 else {}
+    return {}
 
 
 _RESERVED_OPTIONS = {

@@ -2,8 +2,8 @@
 
 Training has its own process, so that all its memory is released and a driver crash does not affect the run. On several
 GPUs, ``accelerate launch -m`` starts several processes. Standard output carries JSON lines: ``{"step": …}`` for each
-optimiser step, ``{"stage": …}`` for the stages after training, and ``{"done": …}`` or ``{"failed": …}`` at the end.
-Everything else goes to standard error.
+optimiser step, ``{"stage": …}`` when a long stage starts, ``{"note": …}`` for the user, and ``{"done": …}`` or
+``{"failed": …}`` at the end. Everything else goes to standard error.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from pathlib import Path
 from halo_forge.errors import HaloForgeError, first_line
 from halo_forge.models import triton
 from halo_forge.models.base import gc_paused
-from halo_forge.raft.training import Job, check_figures, check_losses, show_one_gpu
+from halo_forge.raft.training import Job, check_figures, check_losses, prepare_environment
 
-show_one_gpu(os.environ)  # before torch looks for them
+prepare_environment(os.environ)
 
 with gc_paused():
     import datasets
@@ -38,6 +38,7 @@ def main(path: str) -> int:
     warnings.simplefilter("ignore")
     transformers.logging.set_verbosity_error()
     datasets.disable_progress_bars()
+    torch.set_float32_matmul_precision("highest")  # a library may have lowered it
     try:
         _train(Job.read(Path(path)), report_progress)
     except HaloForgeError as error:

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 import peft
 import torch
 
+from halo_forge.errors import TrainingError
+
 _ANSWER_TOKENS = 48  # tokens of a greedy answer
+_LAYER_INPUTS, _LAYER_ERROR = 8, 1e-3  # the error is relative; float32 causes a thousandth of it
 
 Greedy = tuple[list[int], Any]
 """The tokens of an answer, with the log-probabilities at each of its positions: shape (tokens, vocabulary)."""
@@ -23,6 +27,22 @@ def change(model: Any) -> tuple[float, float]:
             added += float(module.get_delta_weight("default").detach().double().pow(2).sum())
             below += float(module.get_base_layer().weight.detach().double().pow(2).sum())
     return math.sqrt(added), math.sqrt(added / below) if below else 0.0
+
+
+@contextmanager
+def same_output(layer: Any) -> Iterator[None]:
+    """Check that a linear layer computes the same after the block, which merges its adapter, as before it."""
+    if not isinstance(layer, peft.tuners.lora.Linear):
+        yield
+        return
+    weight = layer.get_base_layer().weight
+    inputs = torch.randn(_LAYER_INPUTS, layer.in_features, dtype=weight.dtype, device=weight.device)
+    with torch.no_grad():
+        before = layer(inputs)
+        yield
+        error = float((layer.get_base_layer()(inputs) - before).norm() / before.norm().clamp(min=1e-12))
+    if not error < _LAYER_ERROR:
+        raise TrainingError(f"the merged weights are not base and adapter: a layer's output differs by {error:.2%}")
 
 
 def _greedy(model: Any, prompt: Sequence[int]) -> list[int]:

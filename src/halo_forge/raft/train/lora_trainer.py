@@ -1,7 +1,8 @@
 """Trains a LoRA adapter (PEFT) on a base model with TRL's SFTTrainer, on already tokenized examples.
 
-The adapter is then merged in float32. The merged weights are compared with base plus adapter before they are rounded to
-the base's original data type. An interrupted training resumes from its last checkpoint, and ends with the same weights.
+The adapter is then merged in float32. Each layer is compared with base plus adapter before it is rounded to the base's
+original data type, and so is the whole model if it fits into memory in float32. An interrupted training resumes from
+its last checkpoint, and ends with the same weights.
 
 Limits: CUDA and ROCm have not been tested. A step is only reproducible on the same machine with the same number of
 threads: the seed is fixed, but torch's order of additions is not controlled.
@@ -14,12 +15,13 @@ import os
 import random
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import replace
+from dataclasses import fields, replace
 from pathlib import Path
 from typing import Any
 
 import datasets
 import peft
+import psutil
 import torch
 import transformers
 import trl
@@ -28,9 +30,12 @@ from transformers.trainer_pt_utils import get_length_grouped_indices
 from halo_forge.errors import TrainingError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import resolve
+from halo_forge.models.gpu_advice import torch_on_cpu
 from halo_forge.models.hub import fetch
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.transformers import adapters
 from halo_forge.models.transformers.load import (
+    cast,
     choose_device,
     context_of,
     free_memory,
@@ -42,11 +47,20 @@ from halo_forge.models.transformers.load import (
 )
 from halo_forge.raft.checkpoints import Checkpoint, Checkpoints, interval
 from halo_forge.raft.examples import read_examples
-from halo_forge.raft.train.checks import against_base, against_merged, change
-from halo_forge.raft.training import ADAPTER, FINAL_MODEL, Job, Step, TrainFigures, check_step, default_learning_rate
+from halo_forge.raft.train.checks import against_base, against_merged, change, same_output
+from halo_forge.raft.training import (
+    ADAPTER,
+    FINAL_MODEL,
+    TRAINING_STAGE,
+    Job,
+    Step,
+    TrainFigures,
+    check_step,
+    default_learning_rate,
+)
 
 _CHECKED_PROMPTS = 4  # number of prompts for the checks
-_MERGING_MEMORY = 1.25  # GPU memory needed for merging, as a multiple of the weights
+_MERGING_MEMORY = 1.25  # memory needed for merging, as a multiple of the weights
 _SEEDS = 2**32  # number of seeds that numpy accepts
 
 ReportProgress = Callable[..., None]
@@ -69,6 +83,8 @@ class LoraTrainer:
                 f"an answer has {longest} tokens with its prompt, and the model was made for {context}; leave it out"
             )
         self.device = choose_device()
+        if self.device == "cpu" and (warning := torch_on_cpu("training")) is not None:
+            report_progress(note=f"WARNING: {warning}")
         if job.processes > max(1, gpus := torch.cuda.device_count()):
             raise TrainingError(f"--train-gpus {job.processes}: torch finds {gpus}; give fewer, or leave it out")
         if self.device == "cuda":
@@ -100,7 +116,7 @@ class LoraTrainer:
         steps = 1 if self.job.trial else settings.planned_steps(len(self.examples))
         resumed = None if self._resumed is None else str(self._resumed.directory)
         if resumed is not None:
-            self._report_progress(stage=f"resuming from the checkpoint of step {len(self.steps)} of {steps}")
+            self._report_progress(note=f"resuming from the checkpoint of step {len(self.steps)} of {steps}")
         if len(self.steps) == steps:  # the library would make one step more
             peft.set_peft_model_state_dict(self.model, peft.load_peft_weights(resumed, device=self.device))
             return
@@ -124,7 +140,6 @@ class LoraTrainer:
             padding_free=False,
             dataset_kwargs={"skip_prepare_dataset": True},
             bf16=False,  # no autocast, which would convert all weights to bfloat16 again and again
-            gradient_checkpointing=self.device != "cpu",
             use_cpu=self.device == "cpu",
             logging_steps=1,
             logging_nan_inf_filter=False,
@@ -135,6 +150,7 @@ class LoraTrainer:
             seed=settings.seed,
             data_seed=settings.seed,
             dataloader_pin_memory=self.device != "cpu",
+            **{_checkpointing_option(): self.device != "cpu"},
         )
         trainer = _SFTTrainer(
             self.model,
@@ -143,6 +159,7 @@ class LoraTrainer:
             processing_class=self.tokenizer,
             callbacks=[] if self.job.trial else [self._callback],
         )
+        self._report_progress(stage=TRAINING_STAGE)
         trainer.train(resume_from_checkpoint=resumed)
 
     def _in_bf16(self) -> bool:
@@ -158,19 +175,17 @@ class LoraTrainer:
 
         For the figures, the trained model is compared with the base model and with the merged weights.
         """
+        self._report_progress(stage="comparing with the base")
         self._save(self.model, self.job.place / ADAPTER)
-        model = self._in_float32()
+        model = self._reloaded()
         prompts = [list(prompt) for prompt in sorted({e.prompt for e in self.examples if e.prompt})[:_CHECKED_PROMPTS]]
         moved, relative = change(model)
-        self._report_progress(stage="comparing with the base")
         kl, ours = against_base(model, prompts)
         self._report_progress(stage="merging")
-        merged = model.merge_and_unload(safe_merge=True)
+        is_exact = model.dtype == torch.float32
+        merged = adapters.merged(model, same_output)
         same, gap = against_merged(merged, prompts, ours)
-        dtype = stored_dtype(self.config)
-        merged.to(dtype=dtype)
-        merged.config.dtype = dtype
-        _, rounding = against_merged(merged, prompts, ours)
+        _, rounding = against_merged(cast(merged, stored_dtype(self.config)), prompts, ours)
         self._save(merged, self.job.place / FINAL_MODEL)
         return TrainFigures(
             examples=len(self.examples),
@@ -182,7 +197,7 @@ class LoraTrainer:
             kl_to_base=kl,
             same_greedy=same,
             prompts_checked=len(prompts),
-            logit_gap=gap,
+            logit_gap=gap if is_exact else None,
             rounding_gap=rounding,
             tokens=self._callback.tokens,
             seconds=self._callback.seconds,
@@ -196,16 +211,20 @@ class LoraTrainer:
             },
         )
 
-    def _in_float32(self) -> Any:
-        """Base and adapter, reloaded in float32 as others will load them. Uses the GPU only if it has enough memory."""
+    def _reloaded(self) -> Any:
+        """Base and adapter, reloaded as others will load them: in float32 if that fits, or else as they are stored."""
         size = _MERGING_MEMORY * torch.float32.itemsize * sum(weights.numel() for weights in self.model.parameters())
         del self.model
         gc.collect()  # the trainer's reference cycles keep the model and the optimiser state alive
         if self.device != "cpu":
             torch.cuda.empty_cache()
-        device = "cpu" if self.device != "cpu" and size > free_memory(self.device) else self.device
-        base = load(self.weights, device, "float32")
-        return peft.PeftModel.from_pretrained(base, self.job.place / ADAPTER, local_files_only=True).eval()
+        room = psutil.virtual_memory().available if self.device == "cpu" else free_memory(self.device)
+        stored = str(stored_dtype(self.config)).removeprefix("torch.")
+        if size > room and stored == "float32":  # only the machine's own memory may have room for that
+            base = load(self.weights, "cpu", stored)
+        else:
+            base = load(self.weights, self.device, "float32" if size <= room else stored)
+        return adapters.with_adapter(base, self.job.place / ADAPTER)
 
     def _save(self, model: Any, directory: Path) -> None:
         """Save weights with everything that is needed to chat with the model."""
@@ -220,6 +239,12 @@ class LoraTrainer:
                 PromptTokenizer(self.tokenizer, read_ends(self.weights), SamplingSettings(), "").eos_token_ids
             )
             config.save_pretrained(directory)
+
+
+def _checkpointing_option() -> str:
+    """The name of the option that recomputes activations. transformers 5.23 renamed it, and 6 drops the old name."""
+    names = {field.name for field in fields(transformers.TrainingArguments)}
+    return "activation_checkpointing" if "activation_checkpointing" in names else "gradient_checkpointing"
 
 
 class _ByLength:

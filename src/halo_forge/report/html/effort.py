@@ -87,7 +87,8 @@ def _effort(row: Row) -> Iterator[tuple[str, str]]:
         ):
             if number is not None:
                 yield name, f"{number:,.0f}"
-    for name, seconds in (("generating", timing.generation_time), ("judging", timing.verification_time)):
+    phases = {"loading": timing.load_time, "generating": timing.generation_time, "judging": timing.verification_time}
+    for name, seconds in phases.items():
         if seconds is not None:
             yield name, format_seconds(seconds)
     if result.cost is not None and (dollars := result.cost.total) is not None:

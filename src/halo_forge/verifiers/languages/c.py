@@ -228,7 +228,16 @@ CLANG = replace(
 MINGW = replace(
     GCC,
     tools=(Tool("x86_64-w64-mingw32-gcc", "apt install gcc-mingw-w64-x86-64"),),
-    compile=("{x86_64-w64-mingw32-gcc}", ONLINE_JUDGE, "{flags}", "-o", "program.exe", "{source}", "{libraries}", "-lm"),
+    compile=(
+        "{x86_64-w64-mingw32-gcc}",
+        ONLINE_JUDGE,
+        "{flags}",
+        "-o",
+        "program.exe",
+        "{source}",
+        "{libraries}",
+        "-lm",
+    ),
     headers=None,
     warm=None,
     product="",

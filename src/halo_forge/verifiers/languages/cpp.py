@@ -40,7 +40,16 @@ CLANG = replace(
 MINGW = replace(
     GCC,
     tools=(Tool("x86_64-w64-mingw32-g++", "apt install g++-mingw-w64-x86-64"),),
-    compile=("{x86_64-w64-mingw32-g++}", c.ONLINE_JUDGE, "{flags}", "-static", "-o", "program.exe", "{source}", "{libraries}"),
+    compile=(
+        "{x86_64-w64-mingw32-g++}",
+        c.ONLINE_JUDGE,
+        "{flags}",
+        "-static",
+        "-o",
+        "program.exe",
+        "{source}",
+        "{libraries}",
+    ),
     headers=None,
     warm=None,
     product="",

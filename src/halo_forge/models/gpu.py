@@ -1,0 +1,148 @@
+"""Finds the machine's GPU without any engine, and asks torch whether it can use it.
+
+``python -m halo_forge.models.gpu`` prints `try_torch` as JSON, for a caller that must not load torch or a driver.
+"""
+
+from __future__ import annotations
+
+import importlib
+import json
+import os
+import re
+import subprocess
+import warnings
+from contextlib import suppress
+from dataclasses import asdict, dataclass
+from enum import StrEnum
+from pathlib import Path
+
+from halo_forge._util.child import python_module
+from halo_forge.errors import first_line, last_line
+
+STRIX_HALO = "gfx1151"
+_ROOT = Path("/")
+_AMD = "0x1002"  # as a vendor of PCI devices
+_PROBE_TIMEOUT_S = 180.0  # for the first import of torch, and a driver's start
+
+
+class Vendor(StrEnum):
+    NVIDIA = "NVIDIA"
+    AMD = "AMD"
+
+
+@dataclass(frozen=True, slots=True)
+class MachineGpu:
+    """A GPU whose device files this process sees.
+
+    Attributes:
+        target: AMD's name for its architecture, such as `STRIX_HALO`.
+        cuda: the newest version of CUDA that NVIDIA's driver supports.
+        obstacle: why no ROCm program of this user can use it, with the remedy.
+    """
+
+    vendor: Vendor
+    product: str | None = None
+    target: str | None = None
+    cuda: tuple[int, int] | None = None
+    obstacle: str | None = None
+
+    def __str__(self) -> str:
+        name = self.product or f"an {self.vendor} GPU"
+        detail = self.target if self.cuda is None else "driver for CUDA {}.{}".format(*self.cuda)
+        return name if detail is None else f"{name} ({detail})"
+
+
+def machine_gpu() -> MachineGpu | None:
+    """The GPU of this machine. A container may see a driver, but none of its GPUs."""
+    if any(_ROOT.glob("dev/nvidia[0-9]*")):
+        return _nvidia()
+    devices = (_ROOT / "sys/class/drm" / node.name / "device" for node in sorted(_ROOT.glob("dev/dri/renderD*")))
+    if (device := next((one for one in devices if _text(one / "vendor") == _AMD), None)) is not None:
+        return MachineGpu(Vendor.AMD, _text(device / "product_name") or None, _amd_target(), obstacle=_kfd_obstacle())
+    return _nvidia() if (_ROOT / "usr/lib/wsl/lib/libcuda.so.1").exists() else None
+
+
+def _nvidia() -> MachineGpu:
+    product = cuda = None
+    with suppress(Exception):  # a driver may raise anything, and its GPU is still there
+        nvml = importlib.import_module("pynvml")
+        nvml.nvmlInit()
+        major, rest = divmod(int(nvml.nvmlSystemGetCudaDriverVersion()), 1000)
+        cuda = major, rest // 10
+        product = str(nvml.nvmlDeviceGetName(nvml.nvmlDeviceGetHandleByIndex(0)))
+    return MachineGpu(Vendor.NVIDIA, product, cuda=cuda)
+
+
+def _amd_target() -> str | None:
+    """The architecture of the largest GPU that ROCm's driver knows. A card usually has an integrated GPU beside it."""
+    found = []
+    for file in _ROOT.glob("sys/class/kfd/kfd/topology/nodes/*/properties"):
+        values = {name: int(value) for name, value in re.findall(r"^(\w+) (\d+)$", _text(file), re.MULTILINE)}
+        if version := values.get("gfx_target_version"):
+            name = f"gfx{version // 10_000}{version // 100 % 100:x}{version % 100:x}"
+            found.append((values.get("simd_count", 0), name))
+    return max(found)[1] if found else None
+
+
+def _kfd_obstacle() -> str | None:
+    kfd = _ROOT / "dev/kfd"
+    if not kfd.exists():
+        return "there is no /dev/kfd; start a container with --device /dev/kfd --device /dev/dri"
+    if not os.access(kfd, os.R_OK | os.W_OK):
+        return "you may not open /dev/kfd; run `sudo usermod -aG render,video $USER`, and log in again"
+    return None
+
+
+def _text(path: Path) -> str:
+    try:
+        return path.read_text().strip()
+    except (OSError, UnicodeDecodeError):
+        return ""
+
+
+@dataclass(frozen=True, slots=True)
+class TorchStatus:
+    """What the installed torch makes of the machine.
+
+    Attributes:
+        cuda, rocm: the version that it was built for.
+        gpu: the name of the GPU on which it has computed.
+        reason: otherwise why it could not, in torch's own words.
+    """
+
+    version: str | None = None
+    cuda: str | None = None
+    rocm: str | None = None
+    gpu: str | None = None
+    reason: str | None = None
+
+
+def try_torch() -> TorchStatus:
+    """Import torch, and multiply on its GPU. A build may find a GPU for which it has no kernels."""
+    import torch
+
+    gpu = reason = None
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")  # the error says the same
+        try:
+            ones = torch.ones(8, 8, device="cuda")
+            (ones @ ones).cpu()
+            gpu = torch.cuda.get_device_name()
+        except Exception as error:  # an AssertionError for the CPU build, and whatever a driver raises
+            reason = first_line(error).partition(". ")[0].removesuffix(".")
+    return TorchStatus(str(torch.__version__), torch.version.cuda, torch.version.hip, gpu, reason)
+
+
+def try_torch_in_child() -> TorchStatus:
+    """`try_torch` in a process of its own, which a driver may crash."""
+    try:
+        done = subprocess.run(python_module(__name__), capture_output=True, timeout=_PROBE_TIMEOUT_S, check=False)
+    except subprocess.TimeoutExpired:
+        return TorchStatus(reason=f"it did not answer within {_PROBE_TIMEOUT_S:g} s")
+    if done.returncode:
+        return TorchStatus(reason=last_line(done.stderr) or f"its process ended with status {done.returncode}")
+    return TorchStatus(**json.loads(last_line(done.stdout)))
+
+
+if __name__ == "__main__":
+    print(json.dumps(asdict(try_torch())))  # noqa: T201

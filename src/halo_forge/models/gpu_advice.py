@@ -1,0 +1,121 @@
+"""Says what to install so that an engine or the training uses the machine's GPU. Nothing is installed here.
+
+PyPI's torch and vLLM are built for CUDA 13. An extra keeps a torch that is installed already, and so does ``pip install
+torch`` from another index. So the right build has to come before the extra, and a wrong one has to be removed first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from halo_forge.errors import ModelError, pip_command, pip_install
+from halo_forge.models.base import GGUF_ENGINES, Engine, Sampler, runs_on_this_cpu
+from halo_forge.models.gpu import MachineGpu, TorchStatus, Vendor, machine_gpu, try_torch
+from halo_forge.models.packages import not_installed
+
+MANUAL = "docs/reference/engines.md"
+_PYPI_CUDA = (13, 0)
+_OLDEST_CUDA = (12, 0)  # of a driver that runs a build of torch 2.9
+_TORCH_INDEX = "https://download.pytorch.org/whl"
+_ROCM_INDEX = "https://stable.repo.amd.com/rocm/whl-next/"
+_VLLM_ROCM_INDEX = "https://wheels.vllm.ai/rocm/"
+_XLLAMACPP_INDEX = "https://xorbitsai.github.io/xllamacpp/whl"
+# They are built for one build of torch, and transformers imports them if they are there.
+_WITH_TORCH = ("torch", "torchvision", "torchaudio", "triton")
+
+
+def require_training_packages(packages: Iterable[str], what: str) -> None:
+    """Raise `ModelError` if packages for training, or for the conversion of weights, are not installed.
+
+    The message begins with `what`, such as ``training needs``.
+    """
+    if names := not_installed(packages):
+        raise ModelError(f"{what} {', '.join(names)}; run: {install_extra('train', machine_gpu())}")
+
+
+def install_extra(extra: str, gpu: MachineGpu | None) -> str:
+    """The commands that install an extra that needs torch, with the build that fits the machine."""
+    if extra == "vllm":
+        return _install_vllm(gpu)
+    install = pip_install(f"halo-forge[{extra}]")
+    first = _install_torch(gpu) if not_installed(["torch"]) else None
+    return install if first is None else f"{first} && {install}"
+
+
+def _install_vllm(gpu: MachineGpu | None) -> str:
+    if gpu is None:
+        return f"for vLLM without a GPU, see {MANUAL}"
+    if gpu.vendor is Vendor.AMD:
+        return f"for vLLM, with Python 3.12: uv pip install vllm --extra-index-url {_VLLM_ROCM_INDEX}"
+    if _has_old_driver(gpu):
+        return "for vLLM, first update NVIDIA's driver to 580 or newer (CUDA 13)"
+    return pip_install("halo-forge[vllm]")
+
+
+def _has_old_driver(gpu: MachineGpu) -> bool:
+    return gpu.cuda is not None and gpu.cuda < _PYPI_CUDA
+
+
+def _install_torch(gpu: MachineGpu | None) -> str | None:
+    """The command for the build of torch that fits the machine; ``None`` if that is PyPI's."""
+    if gpu is None:
+        return pip_install("--index-url", f"{_TORCH_INDEX}/cpu", "torch")
+    if gpu.vendor is Vendor.AMD:
+        return pip_install("--index-url", _ROCM_INDEX, f"torch[device-{gpu.target or 'all'}]")
+    if gpu.cuda is None or not _has_old_driver(gpu):
+        return None
+    # Every driver for CUDA 12 runs the build for 12.6, but the newest cards need 12.8.
+    return pip_install("--index-url", f"{_TORCH_INDEX}/{'cu128' if gpu.cuda >= (12, 8) else 'cu126'}", "torch")
+
+
+def torch_remedy(gpu: MachineGpu, torch: TorchStatus) -> str | None:
+    """What makes a torch that can't use the GPU use it; ``None`` if nothing was found that explains it."""
+    if gpu.cuda is not None and gpu.cuda < _OLDEST_CUDA:
+        return "update NVIDIA's driver to 580 or newer (CUDA 13)"
+    if gpu.vendor is Vendor.AMD:
+        is_other_build = torch.rocm is None
+    else:
+        is_other_build = torch.cuda is None or (gpu.cuda is not None and int(torch.cuda.split(".")[0]) > gpu.cuda[0])
+    steps = []
+    if is_other_build:
+        uninstall = pip_command("uninstall", "--yes", *_WITH_TORCH)
+        steps.append(f"{uninstall} && {_install_torch(gpu) or pip_install('torch')}")
+    return "; also, ".join([*steps, *filter(None, [gpu.obstacle])]) or None
+
+
+def install_xllamacpp(gpu: MachineGpu) -> str:
+    """The command that replaces the CPU build of xllamacpp. Vulkan needs no toolkit, and runs on both vendors' GPUs."""
+    has_cuda = gpu.cuda is not None and gpu.cuda >= (12, 8)
+    index = f"{_XLLAMACPP_INDEX}/{'cu128' if has_cuda else 'vulkan'}"
+    return pip_install("--force-reinstall", "--no-deps", "--index-url", index, "xllamacpp")
+
+
+def unused_gpu(sampler: Engine | Sampler, is_usable: Callable[[], bool]) -> str | None:
+    """A warning that the model runs on the CPU although there is a GPU; ``None`` if that is not the case.
+
+    Args:
+        is_usable: whether another engine that is installed would run this model on the GPU.
+    """
+    if not runs_on_this_cpu(sampler) or (gpu := machine_gpu()) is None:
+        return None
+    subject = f"engine {sampler.info.engine}"
+    if is_usable():
+        return _warning(gpu, subject, "to use it, leave --engine out")
+    if sampler.info.engine not in GGUF_ENGINES:
+        return torch_on_cpu(subject)
+    platform = "CUDA" if gpu.vendor is Vendor.NVIDIA else "ROCm"
+    advice = f"put the llama-server of a {platform} or Vulkan build of llama.cpp on the PATH ({MANUAL})"
+    return _warning(gpu, subject, f"to use it, {advice}")
+
+
+def torch_on_cpu(subject: str) -> str | None:
+    """The warning for something that runs on the CPU because torch finds no GPU; ``None`` if the machine has none."""
+    if (gpu := machine_gpu()) is None:
+        return None
+    torch = try_torch()
+    remedy = torch_remedy(gpu, torch) or "see `halo-forge doctor`"
+    return _warning(gpu, subject, f"torch {torch.version} says: {torch.reason}; to use the GPU: {remedy}")
+
+
+def _warning(gpu: MachineGpu, subject: str, advice: str) -> str:
+    return f"this machine has {gpu}, and {subject} runs on the CPU; {advice}"

@@ -1,0 +1,171 @@
+"""A tiny Llama with random weights, as a directory and as a GGUF file, and its logits as numpy computes them.
+
+Its tokens are bytes, and it writes only `LETTERS`, so that a text shows its tokens. Its weights are exact in bfloat16,
+float16 and Q8_0, so every engine computes the same model. Torch is not needed.
+"""
+
+from __future__ import annotations
+
+import json
+import string
+import struct
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+import gguf
+import numpy as np
+from numpy.typing import NDArray
+
+Array = NDArray[np.float32]
+Weights = Mapping[str, Array]
+
+LETTERS = string.ascii_lowercase
+_END = 256  # the token after the bytes
+# Kernels for GPUs want widths that are multiples of 128, and heads of at least 64.
+_TOKENS, _WIDTH, _INNER, _LAYERS, _HEADS, _KV_HEADS, _HEAD = 384, 256, 512, 2, 4, 2, 64
+_CONTEXT, _EPSILON, _ROPE_BASE = 512, 1e-5, 10_000.0
+_BLOCK, _LARGEST = 32, 127  # Q8_0 scales each block of numbers by its largest
+_SHAPES = {
+    "self_attn.q_proj": (_HEADS * _HEAD, _WIDTH),
+    "self_attn.k_proj": (_KV_HEADS * _HEAD, _WIDTH),
+    "self_attn.v_proj": (_KV_HEADS * _HEAD, _WIDTH),
+    "self_attn.o_proj": (_WIDTH, _HEADS * _HEAD),
+    "mlp.gate_proj": (_INNER, _WIDTH),
+    "mlp.up_proj": (_INNER, _WIDTH),
+    "mlp.down_proj": (_WIDTH, _INNER),
+}
+
+
+def random_weights() -> dict[str, Array]:
+    """The model's tensors, under transformers' names. They are the same at every call."""
+    draw = np.random.default_rng(0)
+
+    def matrix(rows: int, columns: int, power: int) -> Array:
+        numbers = draw.integers(-_LARGEST, _LARGEST, (rows, columns))
+        numbers[:, ::_BLOCK] = draw.choice([-_LARGEST, _LARGEST], (rows, columns // _BLOCK))
+        return (numbers * 2.0**power).astype(np.float32)
+
+    ones = np.ones(_WIDTH, np.float32)
+    weights = {"model.embed_tokens.weight": matrix(_TOKENS, _WIDTH, -7), "model.norm.weight": ones}
+    for layer in range(_LAYERS):
+        weights |= {f"model.layers.{layer}.{name}.weight": matrix(*shape, -10) for name, shape in _SHAPES.items()}
+        weights |= {f"model.layers.{layer}.{name}_layernorm.weight": ones for name in ("input", "post_attention")}
+    # All other tokens have the logit 0, and some letter always has a higher one.
+    weights["lm_head.weight"] = np.zeros((_TOKENS, _WIDTH), np.float32)
+    weights["lm_head.weight"][list(LETTERS.encode())] = matrix(len(LETTERS), _WIDTH, -8)
+    return weights
+
+
+def logits(weights: Weights, tokens: Sequence[int]) -> Array:
+    """The logits after each token: shape (tokens, vocabulary)."""
+    count = len(tokens)
+    angles = np.outer(np.arange(count), _ROPE_BASE ** (-np.arange(0, _HEAD, 2) / _HEAD))
+    future = np.triu(np.full((count, count), -np.inf), 1)
+
+    def normed(x: Array) -> Array:
+        return x / np.sqrt((x * x).mean(-1, keepdims=True) + _EPSILON)  # type: ignore[no-any-return]
+
+    def heads(x: Array) -> Array:
+        split = x.reshape(count, -1, _HEAD).transpose(1, 0, 2)
+        return np.repeat(split, _HEADS // len(split), axis=0)
+
+    def rotated(x: Array) -> Array:
+        first, second = np.split(x, 2, axis=-1)
+        cos, sin = np.cos(angles), np.sin(angles)
+        return np.concatenate([first * cos - second * sin, second * cos + first * sin], axis=-1)
+
+    state = weights["model.embed_tokens.weight"][list(tokens)]
+    for layer in range(_LAYERS):
+        query, key, value, output, gate, up, down = (weights[f"model.layers.{layer}.{n}.weight"].T for n in _SHAPES)
+        x = normed(state)
+        scores = rotated(heads(x @ query)) @ rotated(heads(x @ key)).transpose(0, 2, 1) / _HEAD**0.5 + future
+        shares = np.exp(scores - scores.max(-1, keepdims=True))
+        attended = shares / shares.sum(-1, keepdims=True) @ heads(x @ value)
+        state = state + attended.transpose(1, 0, 2).reshape(count, -1) @ output
+        x = normed(state)
+        state = state + (x @ gate / (1 + np.exp(-x @ gate)) * (x @ up)) @ down
+    return normed(state) @ weights["lm_head.weight"].T
+
+
+def _vocabulary() -> list[str]:
+    """The tokens as a byte-level tokenizer spells them. llama.cpp needs one merge, which no text of the test has."""
+    spelled = gguf.vocab.bytes_to_unicode()
+    return [*(spelled[byte] for byte in range(256)), "</s>", "~~", *(f"<{n}>" for n in range(_END + 2, _TOKENS))]
+
+
+def write_directory(weights: Weights, directory: Path) -> Path:
+    """Write the model as transformers does, in bfloat16 like most models."""
+    directory.mkdir()
+    header: dict[str, object] = {"__metadata__": {"format": "pt"}}
+    data = b""
+    for name, tensor in weights.items():
+        halves = (tensor.view(np.uint32) >> 16).astype("<u2").tobytes()
+        header[name] = {"dtype": "BF16", "shape": tensor.shape, "data_offsets": [len(data), len(data) + len(halves)]}
+        data += halves
+    text = json.dumps(header).encode()
+    text += b" " * (-len(text) % 8)
+    (directory / "model.safetensors").write_bytes(struct.pack("<Q", len(text)) + text + data)
+
+    bytewise = {"type": "ByteLevel", "add_prefix_space": False, "trim_offsets": True, "use_regex": True}
+    vocabulary = {token: number for number, token in enumerate(_vocabulary())}
+    files = {
+        "config.json": {
+            "model_type": "llama",
+            "architectures": ["LlamaForCausalLM"],
+            "dtype": "bfloat16",
+            "vocab_size": _TOKENS,
+            "hidden_size": _WIDTH,
+            "intermediate_size": _INNER,
+            "num_hidden_layers": _LAYERS,
+            "num_attention_heads": _HEADS,
+            "num_key_value_heads": _KV_HEADS,
+            "max_position_embeddings": _CONTEXT,
+            "rms_norm_eps": _EPSILON,
+            "tie_word_embeddings": False,
+            "bos_token_id": _END,
+            "eos_token_id": _END,
+        },
+        "tokenizer.json": {
+            "version": "1.0",
+            "added_tokens": [],
+            "pre_tokenizer": bytewise,
+            "decoder": bytewise,
+            "model": {"type": "BPE", "vocab": vocabulary, "merges": [["~", "~"]]},
+        },
+        "tokenizer_config.json": {"tokenizer_class": "PreTrainedTokenizerFast", "eos_token": "</s>"},
+    }
+    for name, content in files.items():
+        (directory / name).write_text(json.dumps(content))
+    return directory
+
+
+def write_gguf(weights: Weights, file: Path) -> Path:
+    """Write the model for llama.cpp, quantised like most files."""
+    writer = gguf.GGUFWriter(file, "llama")
+    writer.add_context_length(_CONTEXT)
+    writer.add_embedding_length(_WIDTH)
+    writer.add_feed_forward_length(_INNER)
+    writer.add_block_count(_LAYERS)
+    writer.add_head_count(_HEADS)
+    writer.add_head_count_kv(_KV_HEADS)
+    writer.add_layer_norm_rms_eps(_EPSILON)
+    writer.add_file_type(gguf.LlamaFileType.MOSTLY_Q8_0)
+    writer.add_tokenizer_model("gpt2")
+    writer.add_tokenizer_pre("gpt-2")
+    writer.add_token_list(_vocabulary())
+    writer.add_token_types([gguf.TokenType.CONTROL if n == _END else gguf.TokenType.NORMAL for n in range(_TOKENS)])
+    writer.add_token_merges(["~ ~"])
+    writer.add_bos_token_id(_END)
+    writer.add_eos_token_id(_END)
+    writer.add_add_bos_token(False)
+    names = gguf.get_tensor_name_map(gguf.MODEL_ARCH.LLAMA, _LAYERS)
+    for name, tensor in weights.items():
+        if "q_proj" in name or "k_proj" in name:  # llama.cpp rotates neighbours, and transformers the two halves
+            tensor = tensor.reshape(-1, 2, _HEAD // 2, _WIDTH).swapaxes(1, 2).reshape(tensor.shape)
+        kind = gguf.GGMLQuantizationType.Q8_0 if tensor.ndim > 1 else gguf.GGMLQuantizationType.F32
+        writer.add_tensor(str(names.get_name(name, (".weight",))), gguf.quantize(tensor, kind), raw_dtype=kind)
+    writer.write_header_to_file()
+    writer.write_kv_data_to_file()
+    writer.write_tensors_to_file()
+    writer.close()
+    return file
