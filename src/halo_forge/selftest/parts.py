@@ -174,9 +174,7 @@ class _SelfTest:
     def _has_learned(self, trained: Path) -> str:
         generated = self._generate(trained, AUTO)
         right = sum(text.startswith(_LESSON) for text in generated.texts)
-        found = (
-            f"{right} of {len(PROMPTS)} answers as learned; engine {generated.engine} on {generated.device}"
-        )
+        found = f"{right} of {len(PROMPTS)} answers as learned; engine {generated.engine} on {generated.device}"
         if right < len(PROMPTS):
             raise _Failed(found)
         return found
