@@ -8,6 +8,8 @@ import sys
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from halo_forge.version import __version__ as __version__
+
 if TYPE_CHECKING:
     from importlib.machinery import ModuleSpec
 
@@ -33,8 +35,6 @@ if TYPE_CHECKING:
     from halo_forge.raft.result import TrainingResult
     from halo_forge.result import Result
     from halo_forge.workspace import Workspace
-
-__version__ = "0.1.0"
 
 __all__ = [
     "Comparison",

@@ -14,13 +14,13 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
 
-from halo_forge import __version__
 from halo_forge.audit.problem import AuditFinding, Auditor, ProblemAudit
 from halo_forge.errors import Cancelled, UserError, quote_path
 from halo_forge.runs.judging import Judging
 from halo_forge.store import files as disk
 from halo_forge.store.lines import decode_line, decode_lines, encode_line
 from halo_forge.types import Problem
+from halo_forge.version import __version__
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,12 +14,12 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperGroup
 
-from halo_forge import __version__
 from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USERS_MISTAKE
 from halo_forge.cli.commands import Options, add_command
 from halo_forge.cli.terminal import err
 from halo_forge.cli.verbs import benchmark, decide, export, from_repo, serve, tools, training, view
 from halo_forge.errors import Cancelled, HaloForgeError, TooFewProblems, UserError
+from halo_forge.version import __version__
 
 _STDOUT = 1
 # Older versions of typer raise click's exceptions, and newer ones their own, with the same names.

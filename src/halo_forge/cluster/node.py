@@ -14,7 +14,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from halo_forge import __version__
 from halo_forge.cluster.dispatch import SampleToJudge
 from halo_forge.dependencies import store
 from halo_forge.errors import HaloForgeError, ToolchainError
@@ -24,6 +23,7 @@ from halo_forge.types import Language, Problem, Verdict
 from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.registry import default_judges
 from halo_forge.verifiers.verdict import judge
+from halo_forge.version import __version__
 
 
 @dataclass(frozen=True, slots=True)

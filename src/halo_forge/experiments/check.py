@@ -12,7 +12,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from halo_forge import __version__
 from halo_forge.errors import Cancelled
 from halo_forge.events import Listener, ignore
 from halo_forge.experiments.suite_file import within
@@ -27,6 +26,7 @@ from halo_forge.runs.outputs import Outputs, check_writable, refuse_inputs
 from halo_forge.runs.spec import JudgingSettings, RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.types import JSONObject
+from halo_forge.version import __version__
 
 _CHOOSING = ("prompts", "limit", "only", "shard", "since", "until", "shuffle", "protocol")
 _NEVER_MATTER = ("fresh", "rejudge", "retry_refused", "workers", "cluster", "concurrency", "hardware_metrics", "output")

@@ -8,9 +8,9 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable, Iterator
 
-from halo_forge import __version__
 from halo_forge.models.base import ModelInfo, SamplingSettings
 from halo_forge.models.messages import Reply, Request
+from halo_forge.version import __version__
 
 ModelFunction = Callable[[list[dict[str, str]]], str]
 """Messages, each with ``role`` and ``content`` -> the answer"""

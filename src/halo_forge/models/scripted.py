@@ -18,12 +18,12 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from halo_forge import __version__
 from halo_forge._util.json_errors import json_fault
 from halo_forge.errors import EngineError, ModelError
 from halo_forge.models.base import GenerationRequest, ModelInfo, SamplingSettings, sample_form, sample_seed
 from halo_forge.models.prompting import style_of
 from halo_forge.types import FinishReason, Problem, PromptStyle, Sample
+from halo_forge.version import __version__
 
 PREFIX = "scripted:"
 _COUNTS = ("n_tokens", "prompt_tokens", "think_tokens")

@@ -15,11 +15,11 @@ import gzip
 import itertools
 from importlib import resources
 
-from halo_forge import __version__
 from halo_forge._util.files import Source, read_records
 from halo_forge.errors import ProblemFileError, quote
 from halo_forge.problems import jsonl
 from halo_forge.problems.base import ProblemSet, build_set
+from halo_forge.version import __version__
 
 NAME = "composed"
 DEFAULT_COUNT, MAX_COUNT = 200, 2000

@@ -25,7 +25,6 @@ from importlib import metadata, resources
 from pathlib import Path
 from typing import Any
 
-from halo_forge import __version__
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
 from halo_forge.errors import ProblemFileError, UserError, quote
 from halo_forge.problems import composed, exercism, hub, humaneval, jsonl, kattis, rows, swe_bench
@@ -36,6 +35,7 @@ from halo_forge.problems.rows import FORMATS
 from halo_forge.problems.selection import ALL, Selection
 from halo_forge.tasks.swe_bench.recipes import OFFICIAL_REPOSITORY, RECORDS_COMMIT
 from halo_forge.types import JSONObject, Problem
+from halo_forge.version import __version__
 
 SET_FILE = "problems.jsonl"  # the problem file of a set that is a directory with source trees
 _PLUGIN_SETS, _PLUGIN_FORMATS = "halo_forge.problems", "halo_forge.formats"

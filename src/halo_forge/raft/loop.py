@@ -15,7 +15,6 @@ from dataclasses import asdict, dataclass, replace
 from functools import cache, partial
 from pathlib import Path
 
-from halo_forge import __version__
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import TemplateRefused
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
@@ -41,6 +40,7 @@ from halo_forge.store import files
 from halo_forge.store.lines import encode_document
 from halo_forge.store.tries import with_histories
 from halo_forge.types import JSONObject, Problem
+from halo_forge.version import __version__
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,6 @@ from dataclasses import asdict
 from functools import partial
 from pathlib import Path
 
-from halo_forge import __version__
 from halo_forge._util.cache import file_sha256
 from halo_forge.errors import StoreError
 from halo_forge.events import Listener, Note
@@ -39,6 +38,7 @@ from halo_forge.store import files
 from halo_forge.store.identity import differences
 from halo_forge.store.lines import encode_document
 from halo_forge.types import JSONObject, PromptStyle
+from halo_forge.version import __version__
 
 _OTHER_FILES = ("plan.json", "cycle.json", MODEL_FILE, ADAPTER_FILE)  # of a RAFT run, a cycle of one, a model
 

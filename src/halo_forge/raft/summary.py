@@ -14,7 +14,6 @@ from operator import itemgetter
 from pathlib import Path
 from statistics import median
 
-from halo_forge import __version__
 from halo_forge.comparison.checks import setting_differences
 from halo_forge.comparison.statistics import clustered_mean
 from halo_forge.hardware.figures import summarize_hardware
@@ -32,6 +31,7 @@ from halo_forge.results.tries import counts_after
 from halo_forge.store import JudgedSample, PhaseSpans, RunFiles, phase_spans, read_samples_file
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Estimate, Feedback, JSONObject, Outcome
+from halo_forge.version import __version__
 
 
 def all_tries(result: Path, tries: int) -> Iterator[tuple[int, JudgedSample]]:

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from halo_forge import __version__
 from halo_forge._util.privacy import without_home
 from halo_forge.episode import Step
 from halo_forge.errors import ResultFileError, quote_path
@@ -17,6 +16,7 @@ from halo_forge.result import Result
 from halo_forge.solvers.conversation import tools_of
 from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
 from halo_forge.types import JSONObject, Prices
+from halo_forge.version import __version__
 
 
 def episodes_of(result: Result) -> Iterator[JudgedSample]:

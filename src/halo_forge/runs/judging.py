@@ -11,7 +11,6 @@ from contextlib import AbstractContextManager
 from dataclasses import asdict, dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
-from halo_forge import __version__
 from halo_forge.answers.extract import program_digest
 from halo_forge.errors import EngineError, UserError
 from halo_forge.events import Listener, Note
@@ -34,6 +33,7 @@ from halo_forge.verifiers import special_judge
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.protocol import ProtocolVerifier
 from halo_forge.verifiers.registry import AUTO, CUSTOM, compiles_only, judges_by_program
+from halo_forge.version import __version__
 
 if TYPE_CHECKING:
     from halo_forge.cluster.dispatch import ClusterVerifier

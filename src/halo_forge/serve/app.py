@@ -23,7 +23,6 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from halo_forge import __version__
 from halo_forge._util.json_errors import json_fault
 from halo_forge.cluster.node import Installation, installed_version
 from halo_forge.dependencies.store import installed
@@ -36,6 +35,7 @@ from halo_forge.rewards.settings import Settings
 from halo_forge.serve import run_code
 from halo_forge.serve.programs import Programs
 from halo_forge.types import JSONObject, Language, Problem, Sample, SampleForm, Verdict
+from halo_forge.version import __version__
 
 MAX_BODY_BYTES = 64 * 1024 * 1024
 _RUN_CODE_MARGIN_S = 8.0  # verl's client waits 10 s longer than both time limits

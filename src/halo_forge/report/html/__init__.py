@@ -27,7 +27,6 @@ from importlib import resources
 import jinja2
 from markupsafe import Markup
 
-from halo_forge import __version__
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.report.caveat_text import Severity
@@ -43,6 +42,7 @@ from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence, evidence_of, joined_evidence
 from halo_forge.results.raft_run import RaftRun
 from halo_forge.types import JSONObject
+from halo_forge.version import __version__
 
 _SCRIPTS = (
     *("theme", "text", "highlight", "diff", "data", "filters", "links"),

@@ -18,7 +18,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path, PurePosixPath
 
-from halo_forge import __version__
 from halo_forge._util.cache import cache_path, cached_directory
 from halo_forge.answers.edits import edited_files, recaps
 from halo_forge.answers.extract import Refusal
@@ -42,6 +41,7 @@ from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, sho
 from halo_forge.verifiers.caches import cache_error
 from halo_forge.verifiers.registry import all_tools
 from halo_forge.verifiers.safe_errors import own_exception
+from halo_forge.version import __version__
 
 _BUILD_AND_TEST_S = 55.0  # beyond the run's limit for a program, which makes a minute by default
 _NO_REPORT = "its command 'test' writes no report of a test to $REPORT"

@@ -16,7 +16,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from halo_forge import __version__
 from halo_forge._util.scripts import shell_script
 from halo_forge.answers.edits.changes import BadEdit
 from halo_forge.dependencies.store import DependencyError
@@ -36,6 +35,7 @@ from halo_forge.tasks.swe_bench.recipes import Recipe, recipe_of
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages
 from halo_forge.types import Execution, JSONObject, Outcome, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
+from halo_forge.version import __version__
 
 MAX_BUILDS = 4  # of environments at the same time
 _FORMAT = 2  # increase it when the stored archives or the check change
