@@ -420,6 +420,8 @@ class Result(_ResultModel):
     """each caveat as a sentence"""
     judged_by: str | None = None
     """tests, compile (no problem has tests), or mixed"""
+    judge_revisions: tuple[Count, ...] = ()
+    """the revisions of the judge that gave the verdicts of all tries; 0 stands for the releases that stored none"""
     problems: dict[Label, ProblemCount] | None = None
     run: Annotated[JSONObject, AfterValidator(without_home)] = {}
     """settings and versions: docs/reference/results.md"""

@@ -20,7 +20,7 @@ from halo_forge.runs.judging import Judging
 from halo_forge.store import files as disk
 from halo_forge.store.lines import decode_line, decode_lines, encode_line
 from halo_forge.types import Problem
-from halo_forge.version import __version__
+from halo_forge.version import JUDGE_REVISION, __version__
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +69,7 @@ def audit_set(
     problems = judging.problems.problems
     auditor = Auditor(judging.verifier, judging.context.limits, with_mutants=with_mutants)
     judged_by = {name: value for name, value in judging.identity().items() if name != "problems"}
-    settings = json.dumps([__version__, judged_by, with_mutants], sort_keys=True)
+    settings = json.dumps([__version__, JUDGE_REVISION, judged_by, with_mutants], sort_keys=True)
     with ExitStack() as stack:
         stored: dict[str, ProblemAudit] = {}
         journal = None

@@ -26,7 +26,7 @@ def decide_between(options: DecideOptions) -> int:
     console = print_json(to_json(decision)) if options.as_json else out()
     paths = [decision.baseline.path, decision.candidate.path]
     console.print()
-    console.print(render(decision))
+    console.print(render(decision), crop=False)
     console.print()
     console.print(f"decision {Path(paths[0]).with_name(DECISION_FILE)}", soft_wrap=True)
     console.print(

@@ -9,11 +9,13 @@ from halo_forge._util.privacy import without_home
 from halo_forge.cli.terminal import err, note, out, program
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.report import comparison_formats, comparison_terminal, leaderboard_formats, leaderboard_terminal
+from halo_forge.report.caveat_text import named_lines
 from halo_forge.report.comparison_terminal import gate_texts
 from halo_forge.report.samples_terminal import ProblemView, overview_parts
 from halo_forge.report.terminal import render
 from halo_forge.result import Result
 from halo_forge.results.inspecting import Overview, overview_of, samples_of
+from halo_forge.results.revisions import OTHER_REVISION
 from halo_forge.store.lines import encode_document
 
 _UNBOUNDED = 10_000  # columns
@@ -61,7 +63,7 @@ def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -
             shown = leaderboard_terminal.render(comparison, console)
         else:
             shown = comparison_terminal.render(comparison, console)
-        console.print(shown, soft_wrap=not console.is_terminal)
+        console.print(shown, soft_wrap=not console.is_terminal, crop=False)
         console.print()
         return
     console.file.write(as_text(comparison, output_format))
@@ -69,6 +71,8 @@ def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -
     if not console.is_terminal:  # the output went to a file, so the log would not say why the job failed
         for outcome in gate_texts(comparison):
             err().print(outcome, soft_wrap=True)
+        for warning in named_lines(one for one in comparison.named_caveats if one[1].kind == OTHER_REVISION):
+            err().print(warning, soft_wrap=True)
     if output_format == "csv" and isinstance(comparison, Leaderboard):  # it has no place for them
         for line in comparison.remarks:
             note(f"note: {line}")

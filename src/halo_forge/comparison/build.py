@@ -16,6 +16,7 @@ from halo_forge.errors import quote_path
 from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate, pass_at_k, rerun_standard_error
 from halo_forge.result import ProblemCount, Result
 from halo_forge.results.caveats import caveats_of
+from halo_forge.results.revisions import other_revision
 from halo_forge.results.tries import AfterTries, counts_after, first_try
 from halo_forge.types import UNCATEGORIZED, Estimate
 
@@ -45,6 +46,7 @@ def build_comparison(
     names = common_problems(results)
     tries = min(result.most_tries for result in results)
     rows = tuple(_row(result, names, ks, metrics) for result in results)
+    rows = tuple(_with_other_revision(row, results) for row in rows)
     if tries != 1:
         rows = tuple(_with_other_try(row, names, tries) for row in rows)
     categories = _categories(results, names, ks[0])
@@ -138,6 +140,11 @@ def _row(result: Result, names: Sequence[str], ks: Sequence[int], metrics: Seque
         compile_rate=_compile_rate(result, chosen),
         caveats=caveats_of(result),
     )
+
+
+def _with_other_revision(row: Row, results: Sequence[Result]) -> Row:
+    caveat = other_revision(row.result, results)
+    return row if caveat is None else replace(row, caveats=(caveat, *row.caveats))
 
 
 def _without_intervals(row: Row) -> Row:

@@ -13,6 +13,7 @@ from typing import Any
 
 from halo_forge.errors import quote_path
 from halo_forge.result import Result
+from halo_forge.results.revisions import judges_in_words, revisions_of
 from halo_forge.results.tries import AfterTries
 from halo_forge.sandbox.base import Tier, comparable_tier
 
@@ -72,6 +73,7 @@ def setting_differences(results: Sequence[Result]) -> list[str]:
         *_problems(results),
         *_settings(results, _decisive(results) | _free_settings(results) | ENGINE),
         *_packages(results),
+        *_revisions(results),
     ]
 
 
@@ -127,6 +129,11 @@ def _packages(results: Sequence[Result]) -> Iterator[str]:
             "packages that differ",
             {path: ", ".join(sorted(names - common)) or "none" for path, names in installed.items()},
         )
+
+
+def _revisions(results: Sequence[Result]) -> Iterator[str]:
+    if len(set(map(revisions_of, results))) > 1:
+        yield _values_by_file("verdicts", {result.path: judges_in_words(result) for result in results})
 
 
 def _unfinished(results: Sequence[Result]) -> Iterator[str]:

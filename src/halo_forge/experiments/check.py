@@ -26,7 +26,7 @@ from halo_forge.runs.outputs import Outputs, check_writable, refuse_inputs
 from halo_forge.runs.spec import JudgingSettings, RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.types import JSONObject
-from halo_forge.version import __version__
+from halo_forge.version import JUDGE_REVISION, __version__
 
 _CHOOSING = ("prompts", "limit", "only", "shard", "since", "until", "shuffle", "protocol")
 _NEVER_MATTER = ("fresh", "rejudge", "retry_refused", "workers", "cluster", "concurrency", "hardware_metrics", "output")
@@ -119,7 +119,7 @@ def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Jud
 
 def _digest(spec: RunSpec, identity: JSONObject) -> str:
     settings = {name: value for name, value in spec.given().items() if name not in _NEVER_MATTER}
-    content = [__version__, settings, identity, _file_states(spec.model)]
+    content = [__version__, JUDGE_REVISION, settings, identity, _file_states(spec.model)]
     return hashlib.sha256(json.dumps(content, sort_keys=True, default=repr).encode()).hexdigest()
 
 

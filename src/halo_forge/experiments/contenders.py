@@ -19,6 +19,7 @@ from halo_forge.events import Event, Finished, Listener, Note
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.result import ProblemCount, Result, SampleCount
 from halo_forge.results.caveats import caveats_of
+from halo_forge.results.revisions import has_other_revision, revisions_of
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.execute import PART_OF_A_RUN
 from halo_forge.runs.spec import RunSpec
@@ -59,7 +60,10 @@ class Sampled:
         try:
             try:
                 result = self._execute(look)
+                needs_new_verdicts = has_other_revision(result)
             except JudgedDifferently:
+                needs_new_verdicts = True
+            if needs_new_verdicts:  # of the copy; the earlier run keeps its own
                 result = self._execute(look | {"rejudge": True})
         except UserError as error:
             for file in RunFiles.of(output).all():
@@ -140,6 +144,7 @@ class Stored:
             samples=SampleCount(total=sum(n for n, _ in counts), passed=sum(passed for _, passed in counts)),
             caveats=caveats_of(self.whole),
             judged_by=self.whole.judged_by,
+            judge_revisions=revisions_of(self.whole),
             problems=problems,
             run=self.whole.run | {"samples": samples, "part_of": self.whole.path},
             path=str(self.output),

@@ -32,6 +32,7 @@ from halo_forge.report.comparison_text import format_points
 from halo_forge.report.decision_text import to_json
 from halo_forge.result import Result
 from halo_forge.results import load_results
+from halo_forge.results.revisions import has_other_revision, judges_in_words
 from halo_forge.results.tries import AfterTries
 from halo_forge.runs.dry_run import unopened_plan
 from halo_forge.runs.fields import path_or_rows
@@ -162,6 +163,9 @@ def _prepare(
         output = folder / f"{name}.json"
         if isinstance(one, Result):
             _check_stored(one, spec.for_problems(problems), output)
+            if has_other_revision(one):  # said before any token is paid for; the decision says how to judge it again
+                judged = f"the verdicts of {name} come from {judges_in_words(one)}"
+                listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
             sides.append(stored := Stored(name, one, output, seed))
             problems = stored.shared_problems(problems)
         else:

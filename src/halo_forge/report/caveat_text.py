@@ -27,6 +27,8 @@ _FAULTS = frozenset(
         "incomplete",
         "not_judged",
         "unjudgeable",
+        "mixed_revisions",
+        "other_revision",
         "other_model",
         "needs_one_process",
         "prompt_cut",
@@ -59,7 +61,10 @@ class CaveatLine(NamedTuple):
         return f"{self.label}: {self.sentence}"
 
     def __rich__(self) -> Text:
-        return Text.assemble((f"{self.label}: ", _STYLES[self.severity]), self.sentence)
+        text = Text.assemble((f"{self.label}: ", _STYLES[self.severity]), self.sentence)
+        if "`halo-forge " in self.sentence:  # a command can't be pasted if we break it into lines
+            text.no_wrap, text.overflow = True, "ignore"
+        return text
 
 
 def severity_of(caveat: Caveat) -> Severity:

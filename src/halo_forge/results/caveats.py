@@ -16,6 +16,7 @@ from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems.base import ProblemSet
 from halo_forge.result import Result, RunState
 from halo_forge.results.idle_tests import has_idle_test
+from halo_forge.results.revisions import mixed_revisions
 from halo_forge.results.swe_bench import has_official_image
 from halo_forge.results.symptoms import Affected, Symptoms, most_first
 from halo_forge.types import Anomaly, Caveat, Feedback, Problem, TestStyle
@@ -70,7 +71,7 @@ def caveats_of(result: Result) -> tuple[Caveat, ...]:
 def caveats_of_tries(result: Result, symptoms: Symptoms) -> Iterator[Caveat]:
     """The further caveats of a result with several tries, given the `symptoms` of the later ones."""
     run = _JudgedRun(result, (), symptoms, of_later_tries=True)
-    for kind in (_open_tries, _full_feedback, _conversation_too_long):
+    for kind in (_open_tries, _mixed_revisions, _full_feedback, _conversation_too_long):
         yield from kind(run)
     for kind in (_other_model, _filtered, _refused, _cut_off):
         yield from (replace(caveat, kind=f"{caveat.kind}_later") for caveat in kind(run))
@@ -115,6 +116,11 @@ def _not_judged(run: _JudgedRun) -> Iterator[Caveat]:
         what += "" if run.result.missing else _worst_case(run)
         advice = "their lines in the file of samples say why"
         yield Caveat("not_judged", what, advice, len(run.symptoms.not_judged.problems) or None, unscored)
+
+
+def _mixed_revisions(run: _JudgedRun) -> Iterator[Caveat]:
+    if len(run.result.judge_revisions) > 1:
+        yield mixed_revisions(run.result)
 
 
 def _worst_case(run: _JudgedRun) -> str:
@@ -438,6 +444,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _unfinished,
     _incomplete,
     _not_judged,
+    _mixed_revisions,
     _refused,
     _other_model,
     _several_models,

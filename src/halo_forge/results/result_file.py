@@ -17,9 +17,11 @@ from halo_forge.errors import json_type, quote
 from halo_forge.problems.fields import error_message
 from halo_forge.result import ProblemCount, Result, TokenCount
 from halo_forge.types import JSONObject, Outcome
+from halo_forge.version import UNRECORDED_REVISION
 
 COMPARISON = "halo-forge comparison"  # the value of "kind" in a comparison's JSON
 _RESULT_KEY = "pass_at_k"
+_MAX_REVISION = 1_000_000
 
 
 def is_comparison(data: JSONObject) -> bool:
@@ -90,12 +92,15 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
     tallies: dict[str, _LineCounts] = {}
     tokens: int | None = 0
     unscored = 0
+    revisions: set[int] = set()
     for record in read_records(stream, source):
         name, passed = _problem(record, source), _passed(record, source)
         tokens = _add(tokens, record.data.get("n_tokens"))
         if passed is None:
             unscored += 1
             continue
+        if "outcome" in record.data and "times" in record.data:  # a line of halo-forge's own
+            revisions.add(_judge_revision(record, source))
         tally = tallies.setdefault(name, _LineCounts())
         tally.n += 1
         tally.c += passed
@@ -118,6 +123,7 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
         solved=sum(tally.c > 0 for tally in tallies.values()),
         tokens=TokenCount(completion=tokens),
         unscored=unscored,
+        judge_revisions=tuple(sorted(revisions)),
     )
 
 
@@ -142,6 +148,13 @@ def _passed(record: Record, source: Source) -> bool | None:
     if passed is None or isinstance(passed, bool):
         return passed
     raise source.bad(f"'passed' must be true, false or null, not {json_type(passed)}; correct it", record)
+
+
+def _judge_revision(record: Record, source: Source) -> int:
+    revision = record.data.get("judge_revision", UNRECORDED_REVISION)
+    if type(revision) is not int or not 0 <= revision < _MAX_REVISION:
+        raise source.bad("'judge_revision' must be a small whole number; correct it", record)
+    return revision
 
 
 def _add(total: int | None, number: object) -> int | None:

@@ -73,10 +73,13 @@ class Totals:
     cached_tokens: int | None = None
     cache_write_tokens: int = 0
     truncated: int = 0
+    judge_revisions: set[int] = field(default_factory=set)
 
     def add(self, judged: JudgedSample) -> None:
         sample = judged.sample
         self.outcomes[judged.verdict.outcome] += 1
+        if judged.verdict.outcome is not Outcome.JUDGE_ERROR:
+            self.judge_revisions.add(judged.judge_revision)
         self.prompt_tokens = _plus(self.prompt_tokens, sample.prompt_tokens)
         self.completion_tokens = _plus(self.completion_tokens, sample.n_tokens)
         self.think_tokens = _plus(self.think_tokens, sample.think_tokens)
@@ -190,6 +193,7 @@ class Summary:
             missing_modules={name: found.samples for name, found in most_first(symptoms.missing_modules)},
             answered_by={name: found.samples for name, found in most_first(symptoms.models)},
             judged_by=_judged_by(self._problems),
+            judge_revisions=tuple(sorted(totals.judge_revisions)),
             problems={
                 problem.id: ProblemCount(
                     n=tally.n, c=tally.passed, hash=problem.hash, compiled=tally.compiled, category=problem.category

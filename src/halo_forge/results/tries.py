@@ -18,6 +18,7 @@ from halo_forge.plan import total
 from halo_forge.problems.base import ProblemSet
 from halo_forge.result import LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
 from halo_forge.results.caveats import caveats_of_tries
+from halo_forge.results.revisions import MIXED_REVISIONS
 from halo_forge.results.summary import Totals, cost_of
 from halo_forge.results.symptoms import Symptoms
 from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
@@ -157,13 +158,16 @@ def with_tries(
         counts[name] = count.model_copy(update={"tries": tries})
     rates = {n: mean_pass_at_k(list((counts_after(counts, n) or {}).values()), 1) for n in (1, *later)}
     bounds = {number: rate.bounds for number, rate in rates.items()}
+    revisions = set(result.judge_revisions).union(*(one.totals.judge_revisions for one in rounds.values()))
     result = result.model_copy(
         update={
             "pass_after_tries": {number: rate.value for number, rate in rates.items()},
             "later_tries": later,
             "problems": counts,
+            "judge_revisions": tuple(sorted(revisions)),
             "intervals": result.intervals.model_copy(update={"pass_after_tries": bounds}),
         }
     )
-    caveats = (*result.caveats, *caveats_of_tries(result, symptoms))
+    of_first_try = (caveat for caveat in result.caveats if caveat.kind != MIXED_REVISIONS)  # it covers all tries
+    caveats = (*of_first_try, *caveats_of_tries(result, symptoms))
     return result.model_copy(update={"caveats": caveats, "warnings": tuple(map(str, caveats))})

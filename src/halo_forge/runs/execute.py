@@ -7,6 +7,7 @@ process, such as the Python API, use `halo_forge.runs.child` instead.
 from __future__ import annotations
 
 import threading
+from pathlib import Path
 
 from halo_forge.errors import Cancelled, pluralise
 from halo_forge.events import Listener, Note
@@ -27,6 +28,7 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunStore, Scope
 from halo_forge.store.identity import earlier_times
+from halo_forge.types import JSONObject
 
 PART_OF_A_RUN = "note: these numbers are of the samples asked for"
 
@@ -55,7 +57,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
             settings["sandbox"] = add_sandbox(store, judging.sandbox.tier.value, listener)
             is_whole = _is_whole_run(store, source.scope, listener)
             if counts.already_judged < counts.total or spec.most_tries > 1:
-                run = {**judging.settings(settings, spec.ks), "model": source.description(store)}
+                run = _run_section(spec, judging, settings, source.description(store))
                 mark_unfinished(store, judging.problems, run, source.total, spec)
             measuring = measure_hardware(store, enabled=spec.hardware_metrics and counts.already_judged < counts.total)
             try:
@@ -70,7 +72,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
                 judging.problems,
                 source.counted(source.scope.of(store.read_judged(), timed=is_whole)),
                 spec.ks,
-                {**judging.settings(settings, spec.ks), "model": source.description(store)},
+                _run_section(spec, judging, settings, source.description(store)),
                 source.wanted,
                 metrics=parse_metrics(spec.metrics),
                 prices=spec.prices,
@@ -85,6 +87,12 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
                 _note_missing_predictions(judging.problems, answered, listener)
             publish(result, outputs, source.result_lines(store), spec.track, listener, cancel)
             return result
+
+
+def _run_section(spec: RunSpec, judging: Judging, settings: JSONObject, model: JSONObject) -> JSONObject:
+    """The section ``run`` of the result."""
+    prompts = {"prompts": str(spec.prompts)} if isinstance(spec.prompts, str | Path) else {}
+    return {**judging.settings(settings, spec.ks), "model": model, **prompts}
 
 
 def _try_again(source: FromModel, store: RunStore, judging: Judging, listener: Listener) -> str | None:

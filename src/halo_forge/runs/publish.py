@@ -18,6 +18,7 @@ from halo_forge.events import Finished, Listener, Note, waiting
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.result import Result
+from halo_forge.results.revisions import has_other_revision, judges_in_words, rejudging_option
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids, official_files, official_folder
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.outputs import Outputs, write_file
@@ -77,6 +78,9 @@ def deliver(
     if result.swe_bench is not None:
         _write_official_files(result, problems, store, model_names)
     listener(Finished(result))
+    if len(result.judge_revisions) == 1 and has_other_revision(result):  # several revisions are a caveat
+        again = f"repeat the command that judged them with {rejudging_option(result)}"
+        listener(Note(f"note: the stored verdicts come from {judges_in_words(result)}; for new ones, {again}"))
     if failure is not None:
         listener(Note(f"generating stopped early: {failure}; {go_on}"))
     if result.all_unscored:

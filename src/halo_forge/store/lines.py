@@ -21,12 +21,14 @@ from pydantic_core import from_json
 from halo_forge.episode import Episode
 from halo_forge.errors import SampleFileError
 from halo_forge.types import Anomaly, FinishReason, JSONObject, Outcome, Sample, SampleForm, SampleKeys, Verdict
+from halo_forge.version import JUDGE_REVISION, UNRECORDED_REVISION
 
 T = TypeVar("T")
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _BUFFER_BYTES = 1 << 18  # the default holds only a few lines
 _MAX = 1e15  # more than any time in seconds; excludes infinities and NaN
+Count = Annotated[int, Field(ge=0), msgspec.Meta(ge=0)]
 Seconds = Annotated[float, Field(gt=-_MAX, lt=_MAX, allow_inf_nan=False), msgspec.Meta(gt=-_MAX, lt=_MAX)]
 
 
@@ -56,11 +58,12 @@ class GeneratedSample:
 
 @dataclass(frozen=True, slots=True)
 class JudgedSample:
-    """A sample with its verdict."""
+    """A sample with its verdict, and the revision of the judge that gave it."""
 
     sample: Sample
     verdict: Verdict
     times: Times
+    judge_revision: int = JUDGE_REVISION
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +116,7 @@ class GeneratedLine(BaseModel):
     model_config = ConfigDict(strict=True, frozen=True, extra="ignore", defer_build=True)
 
     problem_id: str
-    index: Annotated[int, Field(ge=0), msgspec.Meta(ge=0)]
+    index: Count
     text: str
     form: SampleForm
     finish_reason: FinishReason
@@ -176,6 +179,7 @@ class JudgedLine(GeneratedLine):
     program: str | None = None
     same_as: int | None = None
     errors: str | None = None
+    judge_revision: Count = UNRECORDED_REVISION
 
 
 _NAMES: dict[type, list[str]] = {kind: [field.name for field in fields(kind)] for kind in (Sample, Verdict)}
@@ -265,7 +269,7 @@ def encode_generated(generated: GeneratedSample) -> bytes:
 
 def encode_judged(judged: JudgedSample) -> bytes:
     """The line for ``x.samples.jsonl``, including the newline."""
-    verdict = _values(judged.verdict) | {"passed": judged.verdict.passed}
+    verdict = _values(judged.verdict) | {"passed": judged.verdict.passed, "judge_revision": judged.judge_revision}
     return _line(JudgedLine, _values(judged.sample) | verdict, judged.times)
 
 
@@ -296,7 +300,7 @@ def decode_generated(raw: bytes) -> GeneratedSample:
 def decode_judged(raw: bytes) -> JudgedSample:
     """The judged sample in a line. Raises `ValueError` if the line is not one."""
     line = JudgedLine.read(raw)
-    return JudgedSample(_part(line, Sample), _part(line, Verdict), line.times)
+    return JudgedSample(_part(line, Sample), _part(line, Verdict), line.times, line.judge_revision)
 
 
 def _part(line: GeneratedLine, kind: type[T]) -> T:

@@ -29,6 +29,7 @@ from halo_forge.store.lines import (
     encode_generated,
 )
 from halo_forge.types import Outcome, SampleKey, SampleKeys
+from halo_forge.version import JUDGE_REVISION
 
 OnVerdict = Callable[[SampleKey, Outcome, float | None], None]
 _BUCKETS = 4096  # with a million samples, a lookup scans about 250 hashes
@@ -39,7 +40,8 @@ class VerdictIndex:
     """For each program, the offset of the line with its first verdict.
 
     Judge errors are not indexed, because they are not verdicts on a program. Neither are lines without a program
-    digest: such samples are judged on their own.
+    digest: such samples are judged on their own. Neither are the verdicts of another revision of the judge, because a
+    new sample must not inherit a verdict that has been corrected since.
 
     An entry takes 16 bytes, a tenth of what it would in a `dict`. Only a hash of the digest is kept, so the caller has
     to check that the line it finds is for the same program.
@@ -49,9 +51,9 @@ class VerdictIndex:
         default_factory=lambda: defaultdict(lambda: (array("q"), array("q")))  # hashes, and their offsets
     )
 
-    def add(self, program: str | None, outcome: str, offset: int) -> None:
+    def add(self, program: str | None, outcome: str, judge_revision: int, offset: int) -> None:
         """Record that the verdict for `program` is at `offset`. Only the first line for a program counts."""
-        if program is None or outcome == Outcome.JUDGE_ERROR:
+        if program is None or outcome == Outcome.JUDGE_ERROR or judge_revision != JUDGE_REVISION:
             return
         number = hash(program)
         hashes, offsets = self._buckets[number % _BUCKETS]
@@ -126,7 +128,7 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
         elif not progress.judged.add_new(key):
             needs_rewrite = True
         else:
-            progress.verdicts.add(line.program, line.outcome, offset)
+            progress.verdicts.add(line.program, line.outcome, line.judge_revision, offset)
             on_verdict(key, line.outcome, line.wall_s)
     for _, generated in decode_lines(files.generated, decode_generated):
         if generated is not None:
@@ -204,7 +206,7 @@ def _valid_lines(files: RunFiles, remaining: SampleKeys, verdicts: VerdictIndex)
         if line is None or line.outcome is Outcome.JUDGE_ERROR or (line.problem_id, line.index) not in remaining:
             continue
         remaining.discard((line.problem_id, line.index))
-        verdicts.add(line.program, line.outcome, offset)
+        verdicts.add(line.program, line.outcome, line.judge_revision, offset)
         offset += len(raw)
         yield raw
 

@@ -205,14 +205,16 @@ class RunStore:
         if generation is None and times.generated_at is not None:
             generation = self.session
         judging = None if times.judged_at is None else self.session
-        self._append(sample, verdict, replace(times, generation_session=generation, judging_session=judging))
+        times = replace(times, generation_session=generation, judging_session=judging)
+        self._append(JudgedSample(sample, verdict, times))
 
-    def _append(self, sample: Sample, verdict: Verdict, times: Times) -> None:
-        line = encode_judged(JudgedSample(sample, verdict, times))
+    def _append(self, judged: JudgedSample) -> None:
+        sample, verdict = judged.sample, judged.verdict
+        line = encode_judged(judged)
         with self._writing():
             if sample.key in self._judged:
                 raise ValueError(f"sample {sample.key} has a verdict already")
-            self._verdicts.add(verdict.program, verdict.outcome, self._samples.append(line))
+            self._verdicts.add(verdict.program, verdict.outcome, judged.judge_revision, self._samples.append(line))
             self._judged.add(sample.key)
             self._waiting.discard(sample.key)
 
@@ -230,7 +232,7 @@ class RunStore:
         for one in judged:
             generation, judging = moved(one.times.generation_session), moved(one.times.judging_session)
             times = replace(one.times, generation_session=generation, judging_session=judging)
-            self._append(one.sample, one.verdict, times)
+            self._append(replace(one, times=times))
         if added := [{**measured, "session": moved(measured["session"])} for measured in hardware]:
             disk.atomic_write(self.files.hardware, map(encode_line, [*self.read_hardware(), *added]))
         self.session = last + 1
@@ -248,7 +250,7 @@ class RunStore:
                 samples.append(encode_judged(one))
 
     def find_verdict(self, program: str) -> Verdict | None:
-        """The run's first verdict, from any session, for the program with this digest; ``None`` if there is none."""
+        """The first verdict that today's judge gave the program with this digest; ``None`` if there is none."""
         with self._mutex:
             offset = self._verdicts.find(program)
         if offset is None:

@@ -18,6 +18,7 @@ from halo_forge.store import (
     read_samples_file,
 )
 from halo_forge.types import Outcome, Sample, Verdict
+from halo_forge.version import JUDGE_REVISION
 from support.storing import IDENTITY, MADE, TIMES, files_in, judge, judged_line, output, run_python, sample, verdict
 
 __all__ = ["output"]  # fixtures
@@ -85,6 +86,7 @@ def test_a_line_says_everything(output: Path) -> None:
         "cpu_s": 0.25,
         "wall_s": 1,
         "detail": "détail\nmore",
+        "judge_revision": JUDGE_REVISION,
         "times": {
             "generation_started_at": 100.0,
             "generated_at": 101.5,

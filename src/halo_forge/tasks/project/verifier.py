@@ -41,7 +41,7 @@ from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, sho
 from halo_forge.verifiers.caches import cache_error
 from halo_forge.verifiers.registry import all_tools
 from halo_forge.verifiers.safe_errors import own_exception
-from halo_forge.version import __version__
+from halo_forge.version import JUDGE_REVISION, __version__
 
 _BUILD_AND_TEST_S = 55.0  # beyond the run's limit for a program, which makes a minute by default
 _NO_REPORT = "its command 'test' writes no report of a test to $REPORT"
@@ -204,7 +204,7 @@ class ProjectVerifier:
             raise JudgeError(str(error)) from error
         versions = {**self._versions.get(problem.language, {}), **of_dependencies}
         python = self._python
-        machine = (__version__, self._context.sandbox.tier, versions, python.version, python.packages)
+        machine = (__version__, JUDGE_REVISION, self._context.sandbox.tier, versions, python.version, python.packages)
         content = (problem.hash, project_of(problem).reference, self._limits(problem), machine, _STORED)
         return hashlib.sha256(ascii(content).encode()).hexdigest()
 

@@ -35,7 +35,7 @@ from halo_forge.tasks.swe_bench.recipes import Recipe, recipe_of
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages
 from halo_forge.types import Execution, JSONObject, Outcome, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
-from halo_forge.version import __version__
+from halo_forge.version import JUDGE_REVISION, __version__
 
 MAX_BUILDS = 4  # of environments at the same time
 _FORMAT = 2  # increase it when the stored archives or the check change
@@ -261,7 +261,8 @@ class InstanceVerifier:
             left_out, system = Environment(recipe.pins).left_out(), self.system_packages(instance)
             packages = left_out if system is None else (left_out, system)
         content = (instance, instance.gold, instance.test_patch, instance.pass_to_pass, instance.script, recipe)
-        machine = (__version__, _FORMAT, self._context.sandbox.tier, self._context.limits.memory_mb, packages)
+        judge = (__version__, JUDGE_REVISION, _FORMAT)
+        machine = (*judge, self._context.sandbox.tier, self._context.limits.memory_mb, packages)
         return cache.entry("instance", (content, machine))
 
     def _given_tools(self, instance: Instance) -> Tools:

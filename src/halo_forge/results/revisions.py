@@ -1,0 +1,119 @@
+"""Says which revisions of the judge gave a result's verdicts, and how to judge its samples again.
+
+A correction of the judge changes scores, although the model is the same. So a result that mixes revisions has a caveat,
+and so has a result that is compared with one of another revision. Nothing is refused or judged here.
+"""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from halo_forge.errors import StoreError
+from halo_forge.result import Result
+from halo_forge.store import RunFiles
+from halo_forge.types import Caveat, Limits
+from halo_forge.version import JUDGE_REVISION, UNRECORDED_REVISION
+
+MIXED_REVISIONS, OTHER_REVISION = "mixed_revisions", "other_revision"  # kinds of caveat
+_SAMPLES = ".samples.jsonl"
+
+
+def revisions_of(result: Result) -> tuple[int, ...]:
+    """The revisions of the judge that gave a result's verdicts; empty if it has none, or is another tool's result."""
+    if not result.judge_revisions and result.total and "halo_forge" in result.run:
+        return (UNRECORDED_REVISION,)
+    return result.judge_revisions
+
+
+def has_other_revision(result: Result) -> bool:
+    """Whether some verdict of a result comes from another revision of the judge than this installation's."""
+    return any(revision != JUDGE_REVISION for revision in revisions_of(result))
+
+
+def judges_in_words(result: Result) -> str:
+    """Who gave a result's verdicts, such as "revision 2 of the judge"."""
+    return " and ".join(
+        "an earlier release's judge" if revision == UNRECORDED_REVISION else f"revision {revision} of the judge"
+        for revision in revisions_of(result)
+    )
+
+
+def rejudging_option(result: Result) -> str:
+    """The option with which the command that made a result judges all its samples again."""
+    return "--rejudge" if "sampling" in result.run else "--fresh"
+
+
+def mixed_revisions(result: Result) -> Caveat:
+    """The caveat of a result whose verdicts come from several revisions."""
+    what = f"the verdicts come from {judges_in_words(result)}, which may judge the same answer differently"
+    advice = f"repeat the command that judged them with {rejudging_option(result)}"
+    return Caveat(MIXED_REVISIONS, what, advice, result.total, result.samples.total)
+
+
+def other_revision(result: Result, compared: Sequence[Result]) -> Caveat | None:
+    """The caveat of `result` among all `compared` ones, if it has to be judged again for a fair comparison.
+
+    Results that all have the same revision are comparable, even if that is not this installation's.
+    """
+    revisions = {revision for one in compared for revision in revisions_of(one)}
+    may_differ = len(revisions) > 1 or UNRECORDED_REVISION in revisions
+    if len(compared) < 2 or not may_differ or not has_other_revision(result):
+        return None
+    what = (
+        f"its verdicts come from {judges_in_words(result)}, and this installation has revision {JUDGE_REVISION}, so a "
+        "difference may come from the judge and not from the models"
+    )
+    return Caveat(OTHER_REVISION, what, how_to_judge_again(result, compared), result.total)
+
+
+def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
+    """Advice that names the command. The `compared` results have the same problems, and may say where they are."""
+    samples = _samples_file(result)
+    if samples is None:
+        return "its samples are not beside it, so measure it again with this installation"
+    repeat = f"repeat its command with {rejudging_option(result)}"
+    if result.most_tries > 1:  # `benchmark score` knows only the first try
+        return f"to judge it again, {repeat}"
+    output = f"{str(samples).removesuffix(_SAMPLES)}-rejudged.json"
+    words = [str(samples), "--prompts", _prompts(compared), *_judging_options(result), "--output", output]
+    if not all(word.isprintable() for word in words):
+        return f"to judge it again, {repeat}"
+    command = f"`halo-forge benchmark score {shlex.join(words)}`"
+    return f"to judge it again, run {command}" + (f", or {repeat}" if "sampling" in result.run else "")
+
+
+def _samples_file(result: Result) -> Path | None:
+    """The file with a result's samples; ``None`` if only the result was kept."""
+    whole = result.setting("part_of")  # `benchmark decide` draws its baseline from a stored result
+    path = os.path.expanduser(whole) if isinstance(whole, str) else result.path
+    try:
+        samples = Path(path) if path.endswith(_SAMPLES) else RunFiles.of(Path(path)).samples
+    except StoreError:
+        return None
+    return samples if os.path.isfile(samples) else None
+
+
+def _prompts(compared: Sequence[Result]) -> str:
+    """The value of ``--prompts``, or a placeholder for it, because earlier releases did not record it."""
+    recorded = (prompts for one in compared if isinstance(prompts := one.setting("prompts"), str))
+    return os.path.expanduser(next(recorded, "SET"))
+
+
+def _judging_options(result: Result) -> Iterator[str]:
+    """The options that give `benchmark score` the result's settings. ``--unsafe`` is never suggested."""
+    usual = Limits()
+    for option, value, default in (
+        ("--verifier", result.setting("verifier"), "auto"),
+        ("--protocol", result.setting("protocol", "name"), None),
+        ("--time-limit", result.setting("limits", "cpu_s"), usual.cpu_s),
+        ("--memory-limit", result.setting("limits", "memory_mb"), usual.memory_mb),
+    ):
+        if value not in (None, default):
+            yield from (option, str(value))
+    if isinstance(flags := result.setting("compile_flags"), list):
+        yield f"--compile-flags={shlex.join(map(str, flags))}"
+    if result.setting("packages"):
+        yield from ("--python", "ENV")

@@ -1,0 +1,82 @@
+"""Which compared results have to be judged again, and the command for it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from halo_forge.comparison import leaderboard
+from halo_forge.comparison.checks import setting_differences
+from halo_forge.result import ProblemCount, Result
+from halo_forge.results.revisions import how_to_judge_again, other_revision
+from halo_forge.version import JUDGE_REVISION
+
+NOW, LATER = JUDGE_REVISION, JUDGE_REVISION + 1
+
+
+def result(*revisions: int, path: Path | str = "x.json", **run: Any) -> Result:
+    problems = {"p": ProblemCount(n=1, c=1)}
+    return Result(total=1, pass_at_k={1: 1.0}, problems=problems, judge_revisions=revisions, run=run, path=str(path))
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "warned"),
+    [
+        (result(NOW), result(NOW), [False, False]),
+        (result(LATER), result(LATER), [False, False]),
+        (result(NOW), result(LATER), [False, True]),
+        (result(NOW, LATER), result(NOW, LATER), [True, True]),
+        (result(halo_forge="0.1.0"), result(NOW), [True, False]),
+        (result(), result(NOW), [False, False]),  # of another tool
+    ],
+)
+def test_only_results_that_this_judge_would_bring_in_line_get_the_caveat(
+    first: Result, second: Result, warned: list[bool]
+) -> None:
+    assert [other_revision(one, [first, second]) is not None for one in (first, second)] == warned
+
+
+def test_a_result_on_its_own_gets_no_caveat() -> None:
+    assert other_revision(result(0), [result(0)]) is None
+
+
+@pytest.fixture
+def stored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "my run.samples.jsonl").touch()
+    return "my run.json"
+
+
+def test_the_command_has_the_settings_that_decide_verdicts(stored: str) -> None:
+    limits = {"cpu_s": 2.0, "memory_mb": 512}
+    old = result(0, path=stored, verifier="gcc", limits=limits, compile_flags=["-O2", "-w"], packages={"numpy": "2"})
+    assert how_to_judge_again(old, [old]) == (
+        "to judge it again, run `halo-forge benchmark score 'my run.samples.jsonl' --prompts SET --verifier gcc "
+        "--time-limit 2.0 '--compile-flags=-O2 -w' --python ENV --output 'my run-rejudged.json'`"
+    )
+
+
+def test_there_is_no_command_that_would_lose_the_tries_or_find_no_samples(stored: str) -> None:
+    with_tries = result(0, path=stored, tries=2, sampling={})
+    assert how_to_judge_again(with_tries, []) == "to judge it again, repeat its command with --rejudge"
+    assert "measure it again" in how_to_judge_again(result(0, path="alone.json"), [])
+
+
+def test_a_table_of_benchmarks_names_the_cell_and_its_file(stored: str) -> None:
+    cells = {
+        ("old", "a"): result(0, path=stored),
+        ("new", "a"): result(NOW, prompts="a.jsonl"),
+        ("new", "b"): result(NOW),
+    }
+    ((cell, caveat),) = leaderboard(cells).named_caveats
+    assert cell == "old on a"
+    assert "score 'my run.samples.jsonl' --prompts a.jsonl " in caveat.advice
+
+
+def test_the_tests_before_and_after_a_training_are_unlike_if_their_judges_differ() -> None:
+    before, after = result(0, path="baseline.json"), result(NOW, path="final.json")
+    assert setting_differences([after, after]) == []
+    (difference,) = setting_differences([before, after])
+    assert "an earlier release's judge in baseline.json" in difference
