@@ -11,10 +11,12 @@ from pathlib import Path
 import pytest
 
 from e2e.conftest import Answer, CommandLine
+from halo_forge.version import JUDGE_REVISION
 from support.agents import is_probe, scripted, step_number
+from support.histories import counting_history
 from support.serving import serving
 
-FIRST, SECOND, THIRD, FOURTH = "240e8ef", "19019d6", "aed6375", "a877dbe6"
+FIRST, SECOND, THIRD, FOURTH, FIFTH = "240e8ef", "19019d6", "aed6375", "a877dbe6", "f7b5bedd"
 AGAIN = "the stored samples are judged again"
 
 
@@ -30,7 +32,7 @@ def old(halo: CommandLine) -> CommandLine:
         path.write_text(json.dumps(settings))
     for path in halo.directory.glob("*/*.samples.jsonl"):  # to tell stored texts from those that are generated anew
         name = str(path.relative_to(halo.directory))
-        if "score" not in name and "agent" not in name:
+        if Path(name).name.partition(".")[0] in ("named", "stdin", "table", "bigcodebench"):
             halo.write(name, *({**line, "text": f"{line['text']}  # stored"} for line in halo.lines(name)))
     return halo
 
@@ -62,15 +64,20 @@ def test_the_run_goes_on(old: CommandLine, commit: str, file: str) -> None:
     assert answer.status == 0, answer.err
     assert AGAIN in answer.err
     assert_whole(old, f"{commit}/{file.partition('.')[0]}")
+    assert old.json(f"{commit}/{file.partition('.')[0]}.json")["judge_revisions"] == [JUDGE_REVISION]
     assert AGAIN not in go_on(old, commit, file).err
 
 
-@pytest.mark.parametrize("commit", [THIRD, FOURTH])
+@pytest.mark.parametrize("commit", [THIRD, FOURTH, FIFTH])
 def test_a_run_that_read_its_problems_rightly_keeps_its_verdicts(old: CommandLine, commit: str) -> None:
     answer = go_on(old, commit, "stdin.jsonl")
     assert answer.status == 0, answer.err
     assert AGAIN not in answer.err
     assert_whole(old, f"{commit}/stdin")
+    result = old.json(f"{commit}/stdin.json")
+    assert result["judge_revisions"] == [0, JUDGE_REVISION]
+    assert [caveat["kind"] for caveat in result["caveats"]] == ["mixed_revisions"]
+    assert "WARNING: the verdicts come from an earlier release's judge and revision" in answer.out
 
 
 @pytest.mark.slow
@@ -85,6 +92,26 @@ def test_an_agents_run_resumes_in_the_middle_of_an_episode(old: CommandLine) -> 
     lines = {line["problem_id"]: line for line in old.lines(f"{FOURTH}/agent.samples.jsonl")}
     assert {name: line["outcome"] for name, line in lines.items()} == {"a": "accepted", "b": "no_code", "c": "accepted"}
     assert lines["c"]["episode"]["steps"][3]["calls"][0]["output"] == "exit status 0\nonce\n"
+
+
+@pytest.mark.slow
+def test_a_set_of_tasks_from_commits_works_and_grows(old: CommandLine) -> None:
+    """The set has two of the repository's three tasks. Its run has one verdict, and one step of the other episode."""
+    ids, folder = counting_history(old.directory / "count"), f"{FIFTH}/counting"
+    stored = old.lines(f"{folder}/problems.jsonl")
+    scripts = {"Define two": ["", "cat count.py"], "Define one": ["echo 'one = 11' >>count.py"]}
+    with serving(scripted(scripts), context=40_000) as server:
+        run = ("benchmark", "run", "-m", server.url, "-p", folder, "-o", f"{folder}.json")
+        resumed = old(*run)
+        assert resumed.status == 0, resumed.err
+        assert [step_number(one.body) for one in server.asked if not is_probe(one.body)] == [1, 2]
+
+        grown = old("data", "from-repo", "count", "--test", stored[0]["repo_commit"]["test"], "-o", folder)
+        assert "3 tasks from 4 commits" in grown.out, grown.err
+        assert old.lines(f"{folder}/problems.jsonl")[:2] == stored
+        assert old(*run).status == 0
+    outcomes = {line["problem_id"]: line["outcome"] for line in old.lines(f"{folder}.samples.jsonl")}
+    assert outcomes == {ids["three"]: "accepted", ids["two"]: "accepted", ids["one"]: "wrong_answer"}
 
 
 @pytest.mark.parametrize("commit", [FIRST, SECOND])

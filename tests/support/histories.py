@@ -34,3 +34,20 @@ def commit(repository: Path, message: str, files: Mapping[str, str | None], day:
     git(repository, "add", "--", *files)
     git(repository, "commit", "-q", "-m", message, day=day)
     return git(repository, "rev-parse", "HEAD")[:10]
+
+
+def counting_history(repository: Path) -> dict[str, str]:
+    """The repository of the set in ``tests/golden/earlier/f7b5bedd/counting``. Returns the ids of its three tasks.
+
+    Its commits have the same hashes on every machine, so that set can grow from it.
+    """
+    source, test, ids = "", "import count\n", {}
+    for name, number in (("zero", 0), ("one", 1), ("two", 2), ("three", 3)):
+        source += f"{name} = {number}\n"
+        test += f'print("ok" if vars(count).get("{name}") == {number} else "not ok", "- {name}")\n'
+        message = f"Define {name} in the module count, with the value {number}"
+        ids[name] = commit(
+            repository, message, {"count.py": source, "tests/check.py": f'{test}print("1..{number + 1}")\n'}
+        )
+    del ids["zero"]  # has no parent
+    return ids
