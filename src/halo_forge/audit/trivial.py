@@ -12,7 +12,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 
-from halo_forge.problems.projects.prompt import whole_files
+from halo_forge.answers.code_blocks import whole_files
 from halo_forge.project import Project
 from halo_forge.types import Problem
 

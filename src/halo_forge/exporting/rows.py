@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 
+from halo_forge.answers.code_blocks import code_block
 from halo_forge.exporting.samples import Answer
 from halo_forge.models.base import SamplingSettings
-from halo_forge.problems.projects.prompt import code_block
 from halo_forge.raft.episodes import episode_messages
 from halo_forge.raft.examples import split_thinking
 from halo_forge.solvers.conversation import tools_of

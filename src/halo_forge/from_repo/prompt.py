@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from halo_forge.answers.code_blocks import whole_files
 from halo_forge.from_repo.imports import documented_base, resolve
 from halo_forge.from_repo.modules import Definition, Function, Module
 from halo_forge.problems.projects.blanks import answer_request, placeholder_for
-from halo_forge.problems.projects.prompt import whole_files
 
 FILE_CHARACTERS = 12_000  # together about 4,500 tokens, which leaves room for an answer and a second try in 8,192
 IMPORTED_CHARACTERS = 4_000

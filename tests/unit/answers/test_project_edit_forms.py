@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
+from halo_forge.answers.code_blocks import whole_files
 from halo_forge.answers.edits import edited_files
 from halo_forge.answers.extract import Refusal
-from halo_forge.problems.projects.prompt import whole_files
 from halo_forge.project import Project, Tree
 from halo_forge.types import Language, Outcome, Problem, Sample
 

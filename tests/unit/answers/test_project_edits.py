@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from halo_forge.answers.code_blocks import whole_files
 from halo_forge.answers.edits import edited_files
 from halo_forge.answers.extract import Refusal, program_digest
-from halo_forge.problems.projects.prompt import whole_files
 from halo_forge.project import Project, Tree
 from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Turn
 

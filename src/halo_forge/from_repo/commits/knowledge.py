@@ -13,11 +13,11 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass
 
+from halo_forge.answers.code_blocks import whole_files
 from halo_forge.from_repo.commits.change import Change, Edit, is_source, language_of, text_of
 from halo_forge.from_repo.commits.definitions import SYNTAXES, WORD, Definition, definitions
 from halo_forge.from_repo.commits.standard_names import standard_names
 from halo_forge.languages import Language
-from halo_forge.problems.projects.prompt import whole_files
 from halo_forge.project import Tree
 from halo_forge.tasks.project import inline_tests
 

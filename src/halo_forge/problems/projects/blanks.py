@@ -14,10 +14,10 @@ from typing import Annotated
 
 from pydantic import BaseModel, ConfigDict, Field
 
+from halo_forge.answers.code_blocks import code_block
 from halo_forge.errors import quote
 from halo_forge.problems.fields import Text
 from halo_forge.problems.projects.keys import TextOrPath
-from halo_forge.problems.projects.prompt import code_block
 from halo_forge.project import PLACEHOLDER, Project, Tree, is_inside
 from halo_forge.types import Blank, Problem
 

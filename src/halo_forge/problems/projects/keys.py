@@ -14,11 +14,12 @@ from typing import Annotated
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, WrapValidator
 
 from halo_forge._util.records import Source
+from halo_forge.answers.code_blocks import whole_files
 from halo_forge.dependencies import packages_of
 from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import closest, quote, quote_path
 from halo_forge.problems.fields import Characters, Text
-from halo_forge.problems.projects.prompt import project_prompt, whole_files
+from halo_forge.problems.projects.prompt import project_prompt
 from halo_forge.problems.projects.tree import read_tree
 from halo_forge.project import Dependencies, Project, Tree, is_below, is_inside, matches
 from halo_forge.types import Problem

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Mapping
-from pathlib import PurePosixPath
+from collections.abc import Iterable
 
-from halo_forge.languages import NAMES
+from halo_forge.answers.code_blocks import whole_files
 from halo_forge.project import Project, matches
 
 _WHOLE = (
@@ -34,20 +32,3 @@ def project_prompt(task: str, project: Project, shown: Iterable[str] = ()) -> st
             parts += [heading, whole_files({path: str(project.text(path)) for path in group})]
     allowed = f"You may change or create only {', '.join(project.editable)}."
     return "\n\n".join([*parts, f"{allowed} {_WHOLE}"])
-
-
-def whole_files(files: Mapping[str, str]) -> str:
-    """Format each file as its path and a code block. Prompts use this format, and it is also a valid answer."""
-    return "\n\n".join(_fenced(path, text) for path, text in files.items())
-
-
-def _fenced(path: str, text: str) -> str:
-    language = NAMES.get(PurePosixPath(path).suffix.removeprefix("."))
-    return f"{path}\n{code_block(text, language or '')}"
-
-
-def code_block(text: str, language: str) -> str:
-    """`text` as a Markdown code block, with fences that are longer than any run of backticks in it."""
-    text = text.removeprefix("\ufeff").replace("\r\n", "\n").removesuffix("\n")
-    fence = "`" * max([3, *(len(run) + 1 for run in re.findall("`{3,}", text))])
-    return f"{fence}{language}\n{text}\n{fence}"
