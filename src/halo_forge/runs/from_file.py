@@ -18,7 +18,7 @@ from halo_forge.results.swe_bench import MODEL_KEY
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.identity import predates_format_3, stored_settings
 from halo_forge.runs.inputs import ChosenProblems
-from halo_forge.runs.judging import Judging, Work
+from halo_forge.runs.judging import Judging, RemainingWork
 from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.resume import check_resumable, open_run
 from halo_forge.runs.sample_file import CountedSamples, changed_sample
@@ -117,10 +117,10 @@ class FromFile:
         return wanted, spec, others
 
     @contextlib.contextmanager
-    def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[Work]:
+    def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:
         """Yield the samples that have no verdict yet, and check afterwards that the file is still the same."""
         store.ensure_writable()
-        yield Work(self._not_judged(store, counts.total - counts.already_judged), None)
+        yield RemainingWork(self._not_judged(store, counts.total - counts.already_judged), None)
         if self._counted.has_grown():
             judged = f"only its first {self.total} samples were judged"
             self._listener(Note(f"note: {self._path} grew meanwhile; {judged}"))

@@ -52,7 +52,7 @@ from halo_forge.runs.counts import Counts
 from halo_forge.runs.earlier import with_earlier_model_hash
 from halo_forge.runs.early_warning import warning_of_cut_thinking
 from halo_forge.runs.inputs import ChosenProblems, fetched, load_few_shot
-from halo_forge.runs.judging import Judging, Work
+from halo_forge.runs.judging import Judging, RemainingWork
 from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.pipeline import generate_missing, generate_requested, with_unjudgeable
 from halo_forge.runs.planning import Workload
@@ -320,7 +320,7 @@ class FromModel:
         return wanted
 
     @contextlib.contextmanager
-    def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[Work]:
+    def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:
         """Yield the stored texts that wait for a verdict, and a function that generates the missing ones."""
         unjudged = self._asked.count(store.waiting_keys)
         counts.already_generated = self._asked.count(store.judged_keys) + unjudged
@@ -343,7 +343,7 @@ class FromModel:
                 generate = partial(warning_of_cut_thinking, generate, self._sampling, self._listener)
                 generate = partial(self._generating, store, judging, generate)
             backlog = (one for one in store.waiting() if self._asked.has(one.sample.key))
-            yield Work(backlog, generate, None if self._spec.most_tries == 1 else lambda sample: ())
+            yield RemainingWork(backlog, generate, None if self._spec.most_tries == 1 else lambda sample: ())
 
     def _load(self, store: RunStore) -> None:
         """Load the model, so that the time does not count as generation, and record where it runs."""

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from halo_forge.cluster.dispatch import ClusterVerifier
 
 
-class Work(NamedTuple):
+class RemainingWork(NamedTuple):
     """The remaining work of a run: texts that wait for a verdict, and a function that generates the missing samples.
 
     In a run with several tries, `history` returns the earlier tries of a sample.
@@ -219,7 +219,7 @@ def judge_all(
     judging: Judging,
     store: RunStore,
     counts: Counts,
-    work: Work,
+    work: RemainingWork,
     listener: Listener,
     cancel: threading.Event,
 ) -> str | None:

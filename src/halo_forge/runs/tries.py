@@ -19,7 +19,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.result import Result
 from halo_forge.results.tries import tries_of, with_tries
 from halo_forge.runs.counts import Counts
-from halo_forge.runs.judging import Judging, Work, judge_all
+from halo_forge.runs.judging import Judging, RemainingWork, judge_all
 from halo_forge.store import JudgedSample, RunStore
 from halo_forge.types import Feedback, Prices, Problem, Sample, SampleKey, Turn, Verdict
 from halo_forge.verifiers.feedback import feedback
@@ -105,7 +105,7 @@ class LaterTries:
             return failures[sample.key].answered_with(sample.feedback)
 
         backlog = (one for one in store.waiting() if one.sample.key in failures)
-        work = Work(backlog, generate if messages else None, history)
+        work = RemainingWork(backlog, generate if messages else None, history)
         return judge_all(self.judging, store, counts, work, self.listener, self.cancel)
 
     def _messages(self, failures: list[_Failure], problems: dict[str, Problem]) -> dict[SampleKey, str]:
