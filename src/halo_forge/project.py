@@ -226,6 +226,23 @@ class Project:
         }
 
 
+@dataclass(frozen=True, slots=True)
+class Blank:
+    """The function that a model has to write, in a problem made from a repository (docs/reference/from-repo.md).
+
+    Attributes:
+        name: its name, qualified by the enclosing classes, such as ``Version.parse``.
+        line: the line number of its ``def``, from 1, in the project's one editable file.
+        roots: the directories of the project to import from.
+        original: the function's original source, including its body.
+    """
+
+    name: str
+    line: int
+    roots: tuple[str, ...]
+    original: str = field(repr=False)
+
+
 def is_test_file(path: str) -> bool:
     """Whether the path is that of a test or of a test's data, in any language."""
     return _TEST_FILE.search(path) is not None

@@ -20,7 +20,7 @@ from typing import Any
 
 from halo_forge.episode import Episode
 from halo_forge.languages import Language as Language  # re-exported, because other modules import it from here
-from halo_forge.project import Instance, Project
+from halo_forge.project import Blank, Instance, Project
 
 UNCATEGORIZED = "uncategorized"  # shown as the category of problems that have none
 
@@ -269,23 +269,6 @@ class Submission:
     language: Language | None
     source: str
     expected: tuple[Outcome, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class Blank:
-    """The function that a model has to write, in a problem made from a repository (docs/reference/from-repo.md).
-
-    Attributes:
-        name: its name, qualified by the enclosing classes, such as ``Version.parse``.
-        line: the line number of its ``def``, from 1, in the project's one editable file.
-        roots: the directories of the project to import from.
-        original: the function's original source, including its body.
-    """
-
-    name: str
-    line: int
-    roots: tuple[str, ...]
-    original: str = field(repr=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ import pytest
 
 from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.errors import ProblemFileError, UserError
-from halo_forge.project import Instance, Project, Tree
+from halo_forge.project import Blank, Instance, Project, Tree
 from halo_forge.raft.agent import check_engines, with_default_agent
 from halo_forge.raft.leaks import refuse_shown_answers
 from halo_forge.raft.plan import RunPaths
@@ -23,7 +23,7 @@ from halo_forge.results.raft_run import Dropped
 from halo_forge.runs.spec import AGENT_MAX_TOKENS
 from halo_forge.store import JudgedSample, Times
 from halo_forge.store.lines import encode_judged
-from halo_forge.types import Blank, Outcome, Problem, Sample, SampleForm
+from halo_forge.types import Outcome, Problem, Sample, SampleForm
 from support.rafting import ACCEPTED, WRONG, asked, candidate, problem
 from unit.raft.test_loop import PLAN
 

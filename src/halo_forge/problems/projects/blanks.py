@@ -18,8 +18,8 @@ from halo_forge.answers.code_blocks import code_block
 from halo_forge.errors import quote
 from halo_forge.problems.fields import Text
 from halo_forge.problems.projects.keys import TextOrPath
-from halo_forge.project import PLACEHOLDER, Project, Tree, is_inside
-from halo_forge.types import Blank, Problem
+from halo_forge.project import PLACEHOLDER, Blank, Project, Tree, is_inside
+from halo_forge.types import Problem
 
 _REQUEST_START = "The body of `"
 

@@ -16,12 +16,12 @@ from pathlib import Path
 from halo_forge.answers.edits import edited_files
 from halo_forge.answers.extract import MAX_CHARACTERS, Refusal, extract_program, strip_reasoning
 from halo_forge.errors import JudgeError, ToolchainError, pluralise
-from halo_forge.project import Project
+from halo_forge.project import Blank, Project
 from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.tasks.project.applying import apply_patch
 from halo_forge.tasks.repository.jobs import Checkout, Report, with_visible_files, without_tests
 from halo_forge.tasks.repository.origins import environment_of, origin_of
-from halo_forge.types import Blank, Execution, JSONObject, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.types import Execution, JSONObject, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.verifiers.python.interpreter import find_interpreter
 from halo_forge.verifiers.python.suites import MAY_NEED_ONE_PROCESS, NEEDS_ONE_PROCESS, shares_process
