@@ -10,7 +10,7 @@ from pathlib import PurePosixPath
 from halo_forge.languages import NAMES, Language
 from halo_forge.problems.projects.commits import differing
 from halo_forge.project import Tree, comes_with_tests, is_test_file
-from halo_forge.tasks.project import inline_tests
+from halo_forge.tasks.commit import inline_tests
 
 _NO_SOURCE = re.compile(r"(?:^|/)\.|^docs?/|\.(?:md|mdx|rst|adoc)$|(?:^|/)[A-Z-]+(?:\.txt)?$")
 _EXTENSIONS = NAMES | {"cjs": Language.JAVASCRIPT, "mts": Language.TYPESCRIPT, "cts": Language.TYPESCRIPT}

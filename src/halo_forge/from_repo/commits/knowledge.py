@@ -19,7 +19,7 @@ from halo_forge.from_repo.commits.definitions import SYNTAXES, WORD, Definition,
 from halo_forge.from_repo.commits.standard_names import standard_names
 from halo_forge.languages import Language
 from halo_forge.project import Tree
-from halo_forge.tasks.project import inline_tests
+from halo_forge.tasks.commit import inline_tests
 
 _TRAILER = re.compile(r"^(?:[\w-]+-by|Change-Id|Reviewed-on|Cc):.*\n?|^-{5,}\s*\Z", re.I | re.M)
 _NO_DESCRIPTION = re.compile(r"^\w+(?:\([^)]*\))?!?: |https?://\S+|(?i:clos|fix|resolv)\w* #\d+", re.M)

@@ -13,7 +13,8 @@ from halo_forge.from_repo.commits.change import Change
 from halo_forge.from_repo.commits.knowledge import Knowledge
 from halo_forge.from_repo.screening import LeftOut, Reason
 from halo_forge.project import Project
-from halo_forge.tasks.project import inline_tests, own_tests
+from halo_forge.tasks.commit import inline_tests
+from halo_forge.tasks.project import own_tests
 from halo_forge.tasks.project.command import TestRun
 from halo_forge.tasks.project.expected import ExpectedTest, expected_from, results_of
 from halo_forge.tasks.project.reports import Status

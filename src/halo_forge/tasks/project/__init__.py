@@ -2,6 +2,5 @@
 
 `task` implements the interface, and `applying` applies a patch. `command` builds and tests the changed project in the
 sandbox, `reports` reads what the tests say, and `messages` reads the tools' other output. `verifier` makes the verdict
-from the tests that are `expected`. `own_tests` and `forgery` keep an answer from judging itself. For a project that was
-made from a commit, `commits` shows the installed dependencies, and `inline_tests` restores the tests in source files.
+from the tests that are `expected`. `own_tests` and `forgery` keep an answer from judging itself.
 """

@@ -28,10 +28,11 @@ from halo_forge.errors import JudgeError, quote
 from halo_forge.project import Project
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.sandbox.environment import MEBIBYTE, speedups_enabled
-from halo_forge.tasks.project import forgery, inline_tests, messages, own_tests
+from halo_forge.tasks.commit import inline_tests
+from halo_forge.tasks.commit.surroundings import CommitSurroundings, setup_project
+from halo_forge.tasks.project import forgery, messages, own_tests
 from halo_forge.tasks.project.applying import Patched, apply_patch
 from halo_forge.tasks.project.command import TestRun, project_command
-from halo_forge.tasks.project.commits import CommitSurroundings, setup_project
 from halo_forge.tasks.project.expected import ExpectedTest, expected_from, has_variants, results_of
 from halo_forge.tasks.project.reports import Status, TestResult, lacks_test_names
 from halo_forge.tasks.project.setup import setup_of
