@@ -36,7 +36,7 @@ def only(directory: Path) -> Problem:
 
 def verdict_of(judges: Judges, problem: Problem, answer: str) -> Verdict:
     verifier = judges.verifier(problem.language, Limits())
-    for dependency in verifier.projects.in_order_of_preparing([problem]):
+    for dependency in verifier.dependencies([problem]):
         assert dependency.prepare().version is not None, dependency.state()
     return judge(verifier, problem, Sample(problem.id, 0, answer))
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from functools import cache
 
@@ -16,14 +17,14 @@ from halo_forge.cli.verbs.tools import PrepareOptions
 from halo_forge.dependencies import store
 from halo_forge.dependencies.store import Dependency
 from halo_forge.errors import Cancelled, JudgeError, ToolchainError, pluralise
-from halo_forge.problems import ProblemSet, load_problems
+from halo_forge.problems import load_problems
 from halo_forge.report.progress import Display
 from halo_forge.runs.dependencies import with_faults
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.inputs import read_ids
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.tasks.base import NeedsSetUp
-from halo_forge.tasks.opening import open_judge
+from halo_forge.tasks.opening import OpenJudge, open_judge
 from halo_forge.tasks.registry import Tasks
 from halo_forge.tasks.swe_bench import cache as instance_cache
 from halo_forge.types import Problem
@@ -45,37 +46,29 @@ def prepare_set(options: PrepareOptions) -> int:
         )
     if options.shard is not None:
         loaded = loaded.shard(*Shard.parse(options.shard))
-    problems = [problem for problem in loaded.problems if problem.project is not None]
-    outcomes: list[bool] = []
     with stoppable() as cancel, open_judge(settings.judge_config(), cancel) as opened:
         if options.fresh:
             opened.tasks.ignore_stored_checks()
-        outcomes += _set_up(loaded, opened.tasks, settings.worker_count)
-        for language in sorted({problem.language for problem in problems}):
-            try:
-                opened.prepare_once(language)
-            except ToolchainError as error:
-                out().print(f"{language}: failed: {str(error).partition(' or choose')[0]}", soft_wrap=True)
-                outcomes.append(False)
-                continue
-            own = (problem for problem in problems if problem.language is language)
-            for dependency in opened.tasks.projects.in_order_of_preparing(own):
-                outcomes.append(_prepare(dependency, cancel, fresh=options.fresh))
-                if cancel.is_set():
-                    raise Cancelled("stopped")
+        tasks, workers = opened.tasks, settings.worker_count
+        set_up = tasks.set_up(loaded.problems, Display(err()), workers=workers)
+        problems, to_check = with_faults(loaded, set_up.faults).problems, set(set_up.installed_by_check)
+        checked = _check([problem for problem in problems if problem.id in to_check], tasks, workers)
+        others = [one for one in problems if one.id not in to_check and isinstance(tasks.of(one), NeedsSetUp)]
+        installed = list(_install_dependencies(others, opened, cancel, fresh=options.fresh))
+    outcomes = [*checked, *installed]
     if not outcomes:
         note(f"{problem_set} needs nothing prepared")
     elif not all(outcomes):
         note(f"{outcomes.count(False)} of {len(outcomes)} failed, so the problems that need them can't be judged")
-    elif not problems:
+    elif not installed:
         note(f"{pluralise(len(outcomes), 'instance is', 'instances are')} ready, in {instance_cache.root()}")
     else:
         note(f"{pluralise(len(outcomes), 'dependency is', 'dependencies are')} ready, in {store.root()}")
     return 0 if all(outcomes) else NOT_DONE
 
 
-def _set_up(loaded: ProblemSet, tasks: Tasks, workers: int) -> list[bool]:
-    """Set up and check the problems whose task needs that, with a line for each. Returns which can be judged."""
+def _check(problems: Sequence[Problem], tasks: Tasks, workers: int) -> list[bool]:
+    """Install and check the problems, with a line for each. Returns which can be judged."""
 
     def fault_of(problem: Problem) -> str | None:
         try:
@@ -85,8 +78,6 @@ def _set_up(loaded: ProblemSet, tasks: Tasks, workers: int) -> list[bool]:
             return str(error).partition("\n")[0]
         return problem.fault
 
-    marked = with_faults(loaded, tasks.set_up(loaded.problems, Display(err()), workers=workers).faults)
-    problems = [problem for problem in marked.problems if isinstance(tasks.of(problem), NeedsSetUp)]
     outcomes = []
     with ThreadPoolExecutor(workers) as threads:
         checks = [threads.submit(fault_of, problem) for problem in problems]
@@ -98,6 +89,23 @@ def _set_up(loaded: ProblemSet, tasks: Tasks, workers: int) -> list[bool]:
             out().print(f"{problem.id}: {'ready' if fault is None else f'failed: {fault}'}", soft_wrap=True)
             outcomes.append(fault is None)
     return outcomes
+
+
+def _install_dependencies(
+    problems: Sequence[Problem], opened: OpenJudge, cancel: threading.Event, *, fresh: bool
+) -> Iterator[bool]:
+    """Install each dependency of the problems, with a line for it. Yields whether that has worked."""
+    for language in sorted({problem.language for problem in problems}):
+        try:
+            opened.prepare_once(language)
+        except ToolchainError as error:
+            out().print(f"{language}: failed: {str(error).partition(' or choose')[0]}", soft_wrap=True)
+            yield False
+            continue
+        for dependency in opened.tasks.dependencies([problem for problem in problems if problem.language is language]):
+            yield _prepare(dependency, cancel, fresh=fresh)
+            if cancel.is_set():
+                raise Cancelled("stopped")
 
 
 def _prepare(dependency: Dependency, cancel: threading.Event, *, fresh: bool) -> bool:

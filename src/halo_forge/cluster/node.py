@@ -82,8 +82,7 @@ class NodeJudge:
         opened = open_judge(job.config)
         self._verifier = opened.verifier
         tools = dict(self._verifier.prepare(job.languages))
-        judged = (problem for problem in problems.values() if problem.fault is None)
-        for dependency in opened.tasks.projects.in_order_of_preparing(judged):
+        for dependency in opened.tasks.dependencies(list(problems.values())):
             dependency.prepare()
             tools |= store.versions([dependency])
         return Installation(installed_version(), tools, opened.packages), opened.sandbox.tier

@@ -13,14 +13,12 @@ from halo_forge.dependencies.store import Dependency
 from halo_forge.project import Project
 
 
-def packages_of(project: Project | None) -> list[Dependency]:
+def packages_of(project: Project) -> list[Dependency]:
     """The packages that a project names.
 
     Raises:
         DependencyError: a declaration is invalid, or names something other than a registry's package.
     """
-    if project is None:
-        return []
     declared = project.dependencies
     found = [maven.jar(coordinates) for coordinates in declared.maven]
     if declared.npm is not None:

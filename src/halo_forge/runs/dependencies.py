@@ -1,17 +1,17 @@
-"""Checks the dependencies of a run's projects, and lists their versions. Only ``data prepare`` installs them."""
+"""Checks the dependencies of a run's problems, and lists their versions. Only ``data prepare`` installs them."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
 
-from halo_forge.dependencies import packages_of, store
+from halo_forge.dependencies import store
 from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import pluralise
 from halo_forge.events import Listener, Note
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.findings import caveats_of
-from halo_forge.tasks.registry import Tasks
+from halo_forge.tasks.registry import Tasks, kind_of
 from halo_forge.types import Problem
 
 
@@ -26,10 +26,8 @@ def mark_unavailable(problems: ProblemSet) -> ProblemSet:
 
 
 def _marked(problem: Problem) -> Problem:
-    for package in packages_of(problem.project) if problem.fault is None else ():
-        if (state := package.state()) is not None and state.version is None:
-            return replace(problem, fault=f"{problem.id} needs {package.name}, which data prepare could not get")
-    return problem
+    fault = kind_of(problem).known_fault(problem) if problem.fault is None else None
+    return problem if fault is None else replace(problem, fault=fault)
 
 
 def with_faults(problems: ProblemSet, faults: Mapping[str, str]) -> ProblemSet:
@@ -52,8 +50,7 @@ def dependency_versions(tasks: Tasks, problems: ProblemSet, listener: Listener) 
     Raises:
         DependencyError: a dependency is not prepared.
     """
-    judged = (problem for problem in problems.problems if problem.fault is None)
-    needed = dict.fromkeys(one for problem in judged for one in tasks.projects.dependencies(problem))
+    needed = list(tasks.dependencies(problems.problems))
     versions = store.versions(needed, problems.source)
     if replaced := [one.name for one in needed if (state := one.state()) is not None and state.remark]:
         subject = pluralise(len(replaced), "dependency is", "dependencies are")

@@ -1,11 +1,12 @@
-"""The interface of a task. It has no implementation; `halo_forge.tasks.registry` lists those."""
+"""The interface of a task. `halo_forge.tasks.registry` lists the kinds that implement it."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Protocol, runtime_checkable
+from typing import Protocol
 
+from halo_forge.dependencies.store import Dependency
 from halo_forge.events import Listener
 from halo_forge.plan import Download
 from halo_forge.sandbox.workspace import Workspace
@@ -55,12 +56,14 @@ class Kind:
         describe: what an agent is told about a problem.
         open: makes the task, once for each judge. It must be quick, because every judge opens every kind.
         typical_steps: of an episode, for the estimate in a plan.
+        known_fault: why a problem cannot be judged on this machine, if that is known without running anything.
     """
 
     accepts: Callable[[Problem], bool]
     describe: Callable[[Problem], str]
     open: Callable[[TaskContext], Task]
     typical_steps: int = 6
+    known_fault: Callable[[Problem], str | None] = lambda problem: None
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,15 +73,27 @@ class SetUp:
     Attributes:
         faults: why a problem cannot be judged, by its id.
         versions: of what was built, by name, for the run's ``tools`` setting.
+        installed_by_check: the ids of the problems that only `Task.check` installs, which ``data prepare`` then calls.
     """
 
     faults: Mapping[str, str] = field(default_factory=dict)
     versions: Mapping[str, str] = field(default_factory=dict)
+    installed_by_check: tuple[str, ...] = ()
 
 
-@runtime_checkable
-class NeedsSetUp(Protocol):
-    """A task that downloads or builds something before a run. Its methods get only problems of its own kind."""
+class NeedsSetUp:
+    """The base class of a task that installs, downloads or builds something before it can judge.
+
+    The task overrides the methods that it needs. They get only problems of its own kind.
+    """
+
+    def dependencies(self, problems: Sequence[Problem]) -> Iterator[Dependency]:
+        """Yield what has to be installed for these problems, in order. Repeats are allowed.
+
+        ``data prepare`` and the machines of a cluster install each one before they take the next. A run installs
+        nothing: it records their versions, and does not start if one is missing.
+        """
+        return iter(())
 
     def set_up(
         self, problems: Sequence[Problem], listener: Listener, *, workers: int, builds: bool, dry_run: bool
@@ -89,12 +104,15 @@ class NeedsSetUp(Protocol):
             builds: whether this machine judges. The machines of a cluster download and build for themselves.
             dry_run: only check what is there already.
         """
+        return SetUp()
 
     def downloads(self, problems: Sequence[Problem], workers: int) -> list[Download]:
         """What has to be downloaded and built for these problems, by `set_up` or at their first use."""
+        return []
 
     def activities(self) -> list[str]:
         """What is being downloaded, built or checked now, in words for the progress display."""
+        return []
 
     def ignore_stored_checks(self) -> None:
         """From now on, repeat `Task.check` at each problem's first use, whatever the cache says."""

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 
+from halo_forge.dependencies.store import Dependency
 from halo_forge.events import Listener
 from halo_forge.plan import Download
 from halo_forge.tasks import single_file
 from halo_forge.tasks.base import Kind, NeedsSetUp, SetUp, Task, TaskContext
+from halo_forge.tasks.commit import task as commit
 from halo_forge.tasks.project import task as project
-from halo_forge.tasks.project.verifier import ProjectVerifier
 from halo_forge.tasks.repository import task as repository
 from halo_forge.tasks.swe_bench import task as swe_bench
 from halo_forge.types import Language, Problem, Sample, Verdict
@@ -20,6 +21,7 @@ from halo_forge.verifiers.registry import AUTO, AutoVerifier, open_program_verif
 KINDS: Mapping[str, Kind] = {
     "swe-bench": swe_bench.KIND,
     "repository": repository.KIND,
+    "commit": commit.KIND,
     "project": project.KIND,
     "single file": single_file.KIND,
 }
@@ -40,7 +42,8 @@ class Tasks:
         """`programs` judges the problems that ask for an ordinary program."""
         versions = programs.versions if isinstance(programs, AutoVerifier) else {}
         self.programs = programs
-        self._tasks = {kind: kind.open(TaskContext(context, programs, versions)) for kind in KINDS.values()}
+        self.context = TaskContext(context, programs, versions)
+        self._tasks = {kind: kind.open(self.context) for kind in KINDS.values()}
 
     @property
     def languages(self) -> frozenset[Language]:
@@ -56,12 +59,14 @@ class Tasks:
         """The task that handles a problem."""
         return self._tasks[kind_of(problem)]
 
-    @property
-    def projects(self) -> ProjectVerifier:
-        """The verifier of projects, which knows their dependencies."""
-        task = self._tasks[project.KIND]
-        assert isinstance(task, project.ProjectTask)
-        return task.verifier
+    def dependencies(self, problems: Sequence[Problem]) -> Iterator[Dependency]:
+        """See `NeedsSetUp.dependencies`. Each one comes only once."""
+        seen: set[Dependency] = set()
+        for task, own in self._needing_set_up(problems):
+            for dependency in task.dependencies(own):
+                if dependency not in seen:
+                    seen.add(dependency)
+                    yield dependency
 
     def set_up(
         self,
@@ -75,11 +80,13 @@ class Tasks:
         """See `NeedsSetUp.set_up`."""
         faults: dict[str, str] = {}
         versions: dict[str, str] = {}
+        installed_by_check: list[str] = []
         for task, own in self._needing_set_up(problems):
             done = task.set_up(own, listener, workers=workers, builds=builds, dry_run=dry_run)
             faults |= done.faults
             versions |= done.versions
-        return SetUp(faults, versions)
+            installed_by_check += done.installed_by_check
+        return SetUp(faults, versions, tuple(installed_by_check))
 
     def downloads(self, problems: Sequence[Problem], workers: int) -> list[Download]:
         """See `NeedsSetUp.downloads`."""

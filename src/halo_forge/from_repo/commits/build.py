@@ -21,6 +21,7 @@ from halo_forge.from_repo.screening import LeftOut
 from halo_forge.problems.projects.objects import OBJECTS, Objects
 from halo_forge.project import Tree
 from halo_forge.store.files import store_errors
+from halo_forge.tasks.commit.verifier import CommitVerifier
 from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.repository.jobs import require_pytest
 from halo_forge.tasks.repository.origins import CommitOrigin, remember_commits
@@ -56,7 +57,8 @@ def make_from_commits(request: Request, listener: Listener, cancel: threading.Ev
         if opened.sandbox.notice is not None:
             note(opened.sandbox.notice)
         remember_commits(log.key, _origin(request, runner, newest, python))
-        maker = TaskMaker(request, log, runner, opened, Objects(folder.path / OBJECTS), cancel)
+        verifier = CommitVerifier(opened.context, opened.tasks.context.versions)
+        maker = TaskMaker(request, log, runner, opened, verifier, Objects(folder.path / OBJECTS), cancel)
         note(maker.try_newest(newest, listener))
         with folder.opened(Manifest(inputs=inputs), None, is_new=is_new):
             if not is_new:

@@ -24,10 +24,13 @@ from halo_forge.languages import Language
 from halo_forge.problems.projects.commits import CommitRecord, commit_project
 from halo_forge.problems.projects.objects import Objects
 from halo_forge.project import Commit, Project, Tree
+from halo_forge.tasks.commit.surroundings import commit_of
+from halo_forge.tasks.commit.verifier import CommitVerifier
 from halo_forge.tasks.opening import OpenJudge
 from halo_forge.tasks.project.applying import apply_patch
 from halo_forge.tasks.project.messages import missing_names
 from halo_forge.tasks.project.reports import Status
+from halo_forge.tasks.project.verifier import project_of
 from halo_forge.types import JSONObject, Problem
 
 _MAX_FILES, _MAX_NEW_LINES = 50, 300  # of a change to the source; no message describes more in enough detail
@@ -62,6 +65,7 @@ class TaskMaker:
     log: Log
     runner: Runner
     judge: OpenJudge
+    verifier: CommitVerifier
     objects: Objects
     cancel: threading.Event
 
@@ -81,7 +85,7 @@ class TaskMaker:
         listener(Waiting("preparing the dependencies"))
         self._prepare(problem)
         listener(Waiting(f"running the tests with {self.runner.name}"))
-        run = self.judge.tasks.projects.run_tests(problem, {})
+        run = self.verifier.run_tests(problem, {})
         passed = sum(test.status is Status.PASSED for test in run.tests)
         if not passed or run.execution.killed_by is not None:
             cause = why_no_test_passes(run).partition("\n")[0]
@@ -135,7 +139,7 @@ class TaskMaker:
         knowledge = knowledge_of(change, draft.message, self.runner.usage(self.request.tests))
         problem = Problem(name, knowledge.prompt, self._language(edit.path for edit in change.source), project=project)
         self._prepare(problem)
-        tests = screen(self.judge.tasks.projects, problem, change, knowledge)
+        tests = screen(self.verifier, problem, change, knowledge)
         return tests if isinstance(tests, LeftOut) else Screened(draft, problem, tests)
 
     def record(self, screened: Screened, flaky: Set[str]) -> JSONObject | LeftOut:
@@ -144,8 +148,7 @@ class TaskMaker:
         entry, change = screened.draft.entry, screened.draft.change
         if not tests.to_fix:
             return LeftOut(id=problem.id, reason=Reason.FLAKY_TESTS, flaky_tests=sorted(tests.flaky))
-        assert problem.project is not None
-        assert problem.project.commit is not None
+        project = project_of(problem)
         commit = CommitRecord(
             repository=re.sub(r"[^\w.-]", "-", self.request.root.name) or "repository",
             commit=entry.hash,
@@ -156,9 +159,9 @@ class TaskMaker:
             tested=self.objects.add_tree(change.tested),
             after=self.objects.add_tree(change.after),
             patch=self.objects.add(screened.draft.patch),
-            test=problem.project.test,
+            test=project.test,
             ecosystems=list(self.runner.ecosystems),
-            roots=list(problem.project.commit.roots),
+            roots=list(commit_of(project).roots),
             tests_to_fix=sorted(tests.to_fix),
             tests_to_keep=sorted(tests.to_keep),
             dropped_tests={"flaky": sorted(tests.flaky), "unfair": sorted(tests.unfair)},
@@ -206,7 +209,7 @@ class TaskMaker:
             self.judge.prepare_once(problem.language)
         except ToolchainError as error:
             raise ToolchainError(str(error).partition(" or choose")[0]) from None
-        for dependency in self.judge.tasks.projects.dependencies(problem):
+        for dependency in self.verifier.dependencies(problem):
             state = dependency.prepare(on_wait=stop_if_cancelled)
             if state.version is None:
                 raise UserError(f"the dependencies of {self.request.typed} could not be compiled: {state.remark}")

@@ -14,11 +14,12 @@ from halo_forge.from_repo.commits.knowledge import Knowledge
 from halo_forge.from_repo.screening import LeftOut, Reason
 from halo_forge.project import Project
 from halo_forge.tasks.commit import inline_tests
+from halo_forge.tasks.commit.verifier import CommitVerifier
 from halo_forge.tasks.project import own_tests
 from halo_forge.tasks.project.command import TestRun
 from halo_forge.tasks.project.expected import ExpectedTest, expected_from, results_of
 from halo_forge.tasks.project.reports import Status
-from halo_forge.tasks.project.verifier import ProjectVerifier, project_of
+from halo_forge.tasks.project.verifier import project_of
 from halo_forge.types import LimitOverrides, Problem
 from halo_forge.verifiers.base import shorten
 
@@ -45,7 +46,7 @@ class Tests:
         return replace(self, to_fix=self.to_fix - flaky, to_keep=self.to_keep - flaky, flaky=flaky)
 
 
-def screen(verifier: ProjectVerifier, problem: Problem, change: Change, knowledge: Knowledge) -> Tests | LeftOut:
+def screen(verifier: CommitVerifier, problem: Problem, change: Change, knowledge: Knowledge) -> Tests | LeftOut:
     """The tests that judge a commit's problem, or why it has none. The runs that reject most commits come first."""
     after = verifier.run_reference(replace(problem, limits=SCREENING_LIMITS))
     expected = _candidates(project_of(problem), after)

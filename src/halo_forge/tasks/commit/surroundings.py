@@ -40,7 +40,7 @@ class CommitSurroundings:
 
     def of(self, project: Project, dependencies: Sequence[Dependency]) -> Surroundings:
         """What the commands of a project get, with the build caches `dependencies`."""
-        key = (project.tree.digest, tuple(project.reference), _commit(project).origin, tuple(dependencies))
+        key = (project.tree.digest, tuple(project.reference), commit_of(project).origin, tuple(dependencies))
         with self._lock:
             if key not in self._found:
                 self._found[key] = self._find(project, dependencies)
@@ -50,7 +50,7 @@ class CommitSurroundings:
         """The surroundings in which an agent can run the tests of its tree at `path`."""
         surroundings = self.of(project, dependencies)
         env = {**surroundings.env, "REPORT": f"{WORKDIR}/report"}
-        if roots := _commit(project).roots:
+        if roots := commit_of(project).roots:
             env["PYTHONPATH"] = ":".join(str(Path(path, root)) for root in roots)
         return replace(surroundings, env=env)
 
@@ -60,7 +60,7 @@ class CommitSurroundings:
         return self._context.run(replace(command, read_only=found.read_only, hidden=found.hidden, env=found.env))
 
     def _find(self, project: Project, dependencies: Sequence[Dependency]) -> Surroundings:
-        commit = _commit(project)
+        commit = commit_of(project)
         origin = commit_origin(commit.origin) or _UNKNOWN_ORIGIN
         python = self._python(origin)
         packages = [self._packages(name, origin, project.tree) for name in commit.ecosystems]
@@ -100,6 +100,7 @@ def setup_project(commit: Commit) -> Project | None:
     return Project(Tree(), editable=(), test="", files=origin.setup_files, dependencies=setup)
 
 
-def _commit(project: Project) -> Commit:
+def commit_of(project: Project) -> Commit:
+    """The commit of a project that was made from one."""
     assert project.commit is not None
     return project.commit

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
+from halo_forge.dependencies import packages_of
 from halo_forge.dependencies.installed import link_npm_packages
+from halo_forge.dependencies.store import Dependency
 from halo_forge.project import Project, Tree, matches
 from halo_forge.sandbox.workspace import Workspace
-from halo_forge.tasks.base import Kind, TaskContext
+from halo_forge.tasks.base import Kind, NeedsSetUp, TaskContext
 from halo_forge.tasks.patches import PatchRules, collect_patch
 from halo_forge.tasks.project.applying import files_of
 from halo_forge.tasks.project.command import tree_archive
@@ -22,18 +24,12 @@ from halo_forge.types import Answer, Problem, Sample, Verdict
 def describe(problem: Problem) -> str:
     project = project_of(problem)
     kept = f"Only your changes to {', '.join(project.editable)} are kept."
-    if project.commit is not None:
-        kept = "Your changes to the tests, to their configuration and to the declared dependencies are not kept."
     return f"{(project.task or problem.prompt).strip()}\n\n{kept}"
 
 
 def visible_files(project: Project) -> Tree:
     """The files of a project that an agent sees."""
-    visible = files_of(project, filter(project.is_visible, project.paths()))
-    if project.commit is None:
-        return visible
-    earlier = project.commit.earlier_tests
-    return Tree({**visible.files, **earlier.files}, visible.executable | earlier.executable)
+    return files_of(project, filter(project.is_visible, project.paths()))
 
 
 def patch_rules(project: Project) -> PatchRules:
@@ -53,33 +49,39 @@ def patch_rules(project: Project) -> PatchRules:
     return PatchRules(start, is_editable, is_asked_for, has_links=False, known_files=frozenset(visible))
 
 
-class ProjectTask:
+class ProjectTask(NeedsSetUp):
     """Implements `halo_forge.tasks.base.Task`."""
 
     def __init__(self, context: TaskContext) -> None:
-        self.verifier = ProjectVerifier(context.judge, context.versions)
+        self._verifier = ProjectVerifier(context.judge, context.versions)
         self._context = context.judge
         self._originals: dict[str, Originals] = {}
         self._lock = threading.Lock()
 
     def check(self, problem: Problem) -> None:
-        self.verifier.check_reference(problem)
+        self._verifier.check_reference(problem)
 
     def open(self, problem: Problem, path: str) -> Workspace:
-        surroundings = self._surroundings(problem, path)
+        surroundings = self._surroundings(problem)
         return open_tree(self._context, problem, visible_files(project_of(problem)), path, surroundings)
 
     def answer(self, problem: Problem, workspace: Workspace) -> Answer:
         return collect_patch(self._context, workspace, patch_rules(project_of(problem)))
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
-        return self.verifier.verify(problem, sample)
+        return self._verifier.verify(problem, sample)
 
-    def _surroundings(self, problem: Problem, path: str) -> Surroundings:
+    def dependencies(self, problems: Sequence[Problem]) -> Iterator[Dependency]:
+        for problem in problems:
+            packages = packages_of(project_of(problem))
+            yield from packages
+            # Which setup a project needs depends on the versions of its packages, so it has none if one has failed.
+            if all((state := package.state()) and state.version for package in packages):
+                yield from self._verifier.dependencies(problem)
+
+    def _surroundings(self, problem: Problem) -> Surroundings:
         project, python = project_of(problem), self._context.interpreter
-        dependencies = self.verifier.dependencies(problem)
-        if project.commit is not None:
-            return self.verifier.commits.for_workspace(project, dependencies, path)
+        dependencies = self._verifier.dependencies(problem)
         if project.dependencies.setup and not all(map(project.is_visible, project.dependencies.setup_files)):
             dependencies = dependencies[:-1]  # the setup may have built the hidden tests
         surroundings = replace(with_tools(python, dependencies), linking=link_npm_packages(project))
@@ -94,4 +96,16 @@ class ProjectTask:
         return replace(surroundings, read_only=(*mounts.read_only, *others), hidden=mounts.hidden)
 
 
-KIND = Kind(lambda problem: problem.project is not None, describe, ProjectTask)
+def _failed_package(problem: Problem) -> str | None:
+    for package in packages_of(project_of(problem)):
+        if (state := package.state()) is not None and state.version is None:
+            return f"{problem.id} needs {package.name}, which data prepare could not get"
+    return None
+
+
+KIND = Kind(
+    accepts=lambda problem: problem.project is not None,
+    describe=describe,
+    open=ProjectTask,
+    known_fault=_failed_package,
+)

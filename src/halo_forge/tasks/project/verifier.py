@@ -12,7 +12,7 @@ import hashlib
 import json
 import threading
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -28,8 +28,6 @@ from halo_forge.errors import JudgeError, quote
 from halo_forge.project import Project
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.sandbox.environment import MEBIBYTE, speedups_enabled
-from halo_forge.tasks.commit import inline_tests
-from halo_forge.tasks.commit.surroundings import CommitSurroundings, setup_project
 from halo_forge.tasks.project import forgery, messages, own_tests
 from halo_forge.tasks.project.applying import Patched, apply_patch
 from halo_forge.tasks.project.command import TestRun, project_command
@@ -67,14 +65,18 @@ class _Baseline:
 
 
 class ProjectVerifier:
-    """Judges projects, in any language. Safe to use from several threads at once."""
+    """Judges projects, in any language. Safe to use from several threads at once.
+
+    `halo_forge.tasks.commit.verifier` overrides what differs for a project that was made from a commit.
+    """
+
+    _caches_references = True  # between runs
 
     def __init__(self, context: JudgeContext, versions: Mapping[Language, Mapping[str, str]]) -> None:
         """For `versions`, see `halo_forge.tasks.base.TaskContext`."""
         self._context = context
         self._versions = versions
         self._python = context.interpreter
-        self.commits = CommitSurroundings(context)
         self._locks = defaultdict[str, threading.Lock](threading.Lock)
         self._of_reference: dict[str, _Baseline | str] = {}  # or why it fails
         self._of_untouched: dict[str, _Baseline] = {}
@@ -89,18 +91,14 @@ class ProjectVerifier:
         expected = [*map(ExpectedTest, project.expected_tests)] if reference is None else reference.expected
 
         # Find the changes that count.
-        is_patch = sample.form is SampleForm.PATCH
-        if project.commit is not None:  # a file of answers does not say which form they have
-            is_patch = is_patch or sample.text.startswith("diff --git ")
+        is_patch = self._is_patch(sample)
         changes = apply_patch(self._context, project, sample.text) if is_patch else edited_files(problem, sample)
         if isinstance(changes, Refusal):
             return builder.build(changes.outcome, compiled=False, detail=changes.detail, errors=changes.detail)
         patched = changes if isinstance(changes, Patched) else None
         files = changes.files if isinstance(changes, Patched) else changes
         ignored = [path for path, text in files.items() if own_tests.belongs_to_tests(project, path, text)]
-        files = {path: text for path, text in files.items() if path not in ignored}
-        if project.commit is not None:
-            files = {path: inline_tests.removed(path, text) for path, text in files.items()}
+        files = {path: self._counted_text(path, text) for path, text in files.items() if path not in ignored}
         if forged := forgery.forges(project, problem.prompt, files, expected):
             return builder.build(Outcome.BAD_EDIT, compiled=False, detail=forged, errors=forged)
 
@@ -118,6 +116,13 @@ class ProjectVerifier:
             detail = "the answer ended the test runner before it had finished"
             return replace(verdict, outcome=Outcome.RUNTIME_ERROR, detail=detail, tests_passed=0)
         return verdict
+
+    def _is_patch(self, sample: Sample) -> bool:
+        return sample.form is SampleForm.PATCH
+
+    def _counted_text(self, path: str, text: str) -> str:
+        """The part of a changed file that counts as the answer."""
+        return text
 
     def check_reference(self, problem: Problem) -> None:
         """Raise `JudgeError` if the project has a reference solution that does not pass here."""
@@ -169,33 +174,13 @@ class ProjectVerifier:
 
     def dependencies(self, problem: Problem) -> list[Dependency]:
         """The packages of a problem, followed by its setup. Which setup that is depends on the packages' versions."""
-        project = problem.project
+        project = project_of(problem)
         packages = packages_of(project)
-        versions = self._versions.get(problem.language, {})
-        if project is not None and project.commit is not None:
-            if (recipe := setup_project(project.commit)) is None:
-                return []
-            return [setup_of(recipe, problem.language, (), versions, partial(self.commits.run, project, ()))]
-        if project is None or project.dependencies.setup is None:
+        if project.dependencies.setup is None:
             return packages
+        versions = self._versions.get(problem.language, {})
         run = partial(self._execute, dependencies=packages)
         return [*packages, setup_of(project, problem.language, packages, versions, run)]
-
-    def in_order_of_preparing(self, problems: Iterable[Problem]) -> Iterator[Dependency]:
-        """Yield each dependency of the problems once. The caller must install it before taking the next.
-
-        A setup is left out if one of its packages failed.
-        """
-        seen: set[Dependency] = set()
-        for problem in problems:
-            packages = packages_of(problem.project)
-            yield from (package for package in packages if package not in seen)
-            seen.update(packages)
-            states = (package.state() for package in packages)
-            if all(state and state.version for state in states):
-                setups = set(self.dependencies(problem)) - seen
-                yield from setups
-                seen |= setups
 
     def _key(self, problem: Problem) -> str:
         """The cache key for the reference solution's result: everything that this result depends on."""
@@ -215,11 +200,9 @@ class ProjectVerifier:
         Raises:
             JudgeError: the reference solution does not pass.
         """
-        if project_of(problem).commit is not None:
-            trusts_cache = False  # the user may have changed the installed packages, and the key does not show that
         with self._locks[key]:
             if key not in self._of_reference:
-                if trusts_cache and speedups_enabled():
+                if trusts_cache and self._caches_references and speedups_enabled():
                     with suppress(OSError, ValueError, TypeError):
                         return _load(cache_path(_CACHE, key))
                 found = self._try_reference(problem)
@@ -236,8 +219,7 @@ class ProjectVerifier:
         """Run the tests with the reference solution. Returns the result, or why it can't serve as a baseline."""
         project = project_of(problem)
         run = self.run_reference(problem)
-        # The tests that a commit adds to its source files are put into every answer.
-        tests = run.tests if project.commit else own_tests.without_reference_tests(project, run.tests)
+        tests = self._tests_for_answers(project, run)
         expected = expected_from(project.expected_tests, tests)
         builder = VerdictBuilder(Sample(problem.id, 0, ""))
         verdict = _verdict(run, project, expected, self._limits(problem), builder)
@@ -254,11 +236,19 @@ class ProjectVerifier:
             cause = f"exit status {run.execution.exit_code}"
         elif tests and all(test.status is Status.SKIPPED for test in tests):
             cause = "every test is reported as skipped"
-        elif project.commit is not None:
-            cause += "; install the project's dependencies, and repeat its data from-repo command on this machine"
-        elif cause.endswith(" is missing") and problem.language is Language.PYTHON and self._context.python is None:
-            cause += "; name an environment that has it with --python"
+        elif (advice := self._advice(problem, cause)) is not None:
+            cause += f"; {advice}"
         return shorten(f"the project's own reference fails here: {cause}\n{verdict.detail or run.output}")
+
+    def _tests_for_answers(self, project: Project, of_reference: TestRun) -> Sequence[TestResult]:
+        """Those of the reference's tests that run for an answer too."""
+        return own_tests.without_reference_tests(project, of_reference.tests)
+
+    def _advice(self, problem: Problem, cause: str) -> str | None:
+        """What may help if the reference fails for this `cause`."""
+        if cause.endswith(" is missing") and problem.language is Language.PYTHON and self._context.python is None:
+            return "name an environment that has it with --python"
+        return None
 
     def _untouched(self, problem: Problem) -> _Baseline:
         with self._locks[problem.hash]:
@@ -273,25 +263,13 @@ class ProjectVerifier:
 
     def run_reference(self, problem: Problem, replaced: Mapping[str, str] | None = None) -> TestRun:
         """Run the tests with the reference solution, in which the files `replaced` have other texts."""
-        project = project_of(problem)
-        files = {**project.reference, **(replaced or {})}
-        if project.commit is None:
-            return self.run_tests(problem, files)
-        return self.run_tests(
-            problem, files, Patched(files, frozenset(project.commit.deleted), project.tree.executable)
-        )
+        return self.run_tests(problem, {**project_of(problem).reference, **(replaced or {})})
 
     def run_tests(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None = None) -> TestRun:
         """Build and test the project with these files changed. `patched` says which are deleted or executable."""
         project, dependencies = project_of(problem), self.dependencies(problem)
-        inline = {} if project.commit is None else inline_tests.restored(project, changed)
         if patched is not None:
             project, changed = patched.archived(project, changed)
-            inline = {path: text for path, text in inline.items() if path not in patched.deleted}
-        if project.commit is not None:
-            linked = replace(project, build=self.commits.of(project_of(problem), dependencies).linking)
-            command = project_command(linked, {**changed, **inline}, self._limits(problem), (), {})
-            return TestRun.of(self.commits.run(project_of(problem), dependencies, command))
         command = project_command(_with_node_modules(project), changed, self._limits(problem), (), {})
         return TestRun.of(self._execute(command, dependencies))
 

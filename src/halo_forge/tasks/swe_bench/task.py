@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from halo_forge._util.scripts import shell_script
 from halo_forge.events import Listener
@@ -10,7 +11,7 @@ from halo_forge.plan import Download
 from halo_forge.project import Instance
 from halo_forge.sandbox.base import WORKDIR
 from halo_forge.sandbox.workspace import Workspace
-from halo_forge.tasks.base import Kind, SetUp, TaskContext
+from halo_forge.tasks.base import Kind, NeedsSetUp, SetUp, TaskContext
 from halo_forge.tasks.patches import PatchRules, collect_patch
 from halo_forge.tasks.swe_bench import checkout
 from halo_forge.tasks.swe_bench.environments import LAYER_VARIABLE
@@ -21,8 +22,8 @@ from halo_forge.tasks.workspaces import existing, run_set_up, sandbox_failures
 from halo_forge.types import Answer, Problem, Sample, Verdict
 
 
-class InstanceTask:
-    """Implements `halo_forge.tasks.base.Task` and `halo_forge.tasks.base.NeedsSetUp`."""
+class InstanceTask(NeedsSetUp):
+    """Implements `halo_forge.tasks.base.Task`."""
 
     def __init__(self, context: TaskContext) -> None:
         self.verifier = InstanceVerifier(context.judge)
@@ -69,7 +70,8 @@ class InstanceTask:
         self, problems: Sequence[Problem], listener: Listener, *, workers: int, builds: bool, dry_run: bool
     ) -> SetUp:
         instances = [_instance(problem) for problem in problems]
-        return prepare_instances(instances, self.verifier, listener, workers=workers, builds=builds, dry_run=dry_run)
+        done = prepare_instances(instances, self.verifier, listener, workers=workers, builds=builds, dry_run=dry_run)
+        return replace(done, installed_by_check=tuple(problem.id for problem in problems))
 
     def downloads(self, problems: Sequence[Problem], workers: int) -> list[Download]:
         return list(missing_downloads([_instance(problem) for problem in problems], self.verifier, workers))

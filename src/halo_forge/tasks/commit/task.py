@@ -1,0 +1,58 @@
+"""A commit as a task. The workspace has the source and the tests as they were before it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from halo_forge.dependencies.store import Dependency
+from halo_forge.project import Tree
+from halo_forge.sandbox.workspace import Workspace
+from halo_forge.tasks.base import Kind, NeedsSetUp, TaskContext
+from halo_forge.tasks.commit.surroundings import commit_of
+from halo_forge.tasks.commit.verifier import CommitVerifier
+from halo_forge.tasks.patches import collect_patch
+from halo_forge.tasks.project.task import patch_rules, visible_files
+from halo_forge.tasks.project.verifier import project_of
+from halo_forge.tasks.workspaces import open_tree
+from halo_forge.types import Answer, Problem, Sample, Verdict
+
+_NOT_KEPT = "Your changes to the tests, to their configuration and to the declared dependencies are not kept."
+
+
+def describe(problem: Problem) -> str:
+    return f"{problem.prompt.strip()}\n\n{_NOT_KEPT}"
+
+
+class CommitTask(NeedsSetUp):
+    """Implements `halo_forge.tasks.base.Task`."""
+
+    def __init__(self, context: TaskContext) -> None:
+        self._verifier = CommitVerifier(context.judge, context.versions)
+        self._context = context.judge
+
+    def check(self, problem: Problem) -> None:
+        self._verifier.check_reference(problem)
+
+    def open(self, problem: Problem, path: str) -> Workspace:
+        project = project_of(problem)
+        visible, earlier_tests = visible_files(project), commit_of(project).earlier_tests
+        tree = Tree({**visible.files, **earlier_tests.files}, visible.executable | earlier_tests.executable)
+        surroundings = self._verifier.surroundings.for_workspace(project, self._verifier.dependencies(problem), path)
+        return open_tree(self._context, problem, tree, path, surroundings)
+
+    def answer(self, problem: Problem, workspace: Workspace) -> Answer:
+        return collect_patch(self._context, workspace, patch_rules(project_of(problem)))
+
+    def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        return self._verifier.verify(problem, sample)
+
+    def dependencies(self, problems: Sequence[Problem]) -> Iterator[Dependency]:
+        for problem in problems:
+            yield from self._verifier.dependencies(problem)
+
+
+KIND = Kind(
+    accepts=lambda problem: problem.project is not None and problem.project.commit is not None,
+    describe=describe,
+    open=CommitTask,
+)

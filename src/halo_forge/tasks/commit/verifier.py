@@ -1,0 +1,66 @@
+"""Judges an answer to a commit like one to any project, but with the user's installed dependencies."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+
+from halo_forge.dependencies.store import Dependency
+from halo_forge.project import Project
+from halo_forge.tasks.commit import inline_tests
+from halo_forge.tasks.commit.surroundings import CommitSurroundings, commit_of, setup_project
+from halo_forge.tasks.project.applying import Patched
+from halo_forge.tasks.project.command import TestRun, project_command
+from halo_forge.tasks.project.reports import TestResult
+from halo_forge.tasks.project.setup import setup_of
+from halo_forge.tasks.project.verifier import ProjectVerifier, project_of
+from halo_forge.types import Language, Problem, Sample
+from halo_forge.verifiers.base import JudgeContext
+
+
+class CommitVerifier(ProjectVerifier):
+    """Judges the projects that were made from commits. Safe to use from several threads at once."""
+
+    _caches_references = False  # the user may have changed the installed packages, and the key does not show that
+
+    def __init__(self, context: JudgeContext, versions: Mapping[Language, Mapping[str, str]]) -> None:
+        super().__init__(context, versions)
+        self.surroundings = CommitSurroundings(context)
+
+    def dependencies(self, problem: Problem) -> list[Dependency]:
+        """The repository's compiled dependencies, if it has any. Its packages are installed already."""
+        project = project_of(problem)
+        if (recipe := setup_project(commit_of(project))) is None:
+            return []
+        versions = self._versions.get(problem.language, {})
+        return [setup_of(recipe, problem.language, (), versions, partial(self.surroundings.run, project, ()))]
+
+    def run_reference(self, problem: Problem, replaced: Mapping[str, str] | None = None) -> TestRun:
+        project = project_of(problem)
+        files = {**project.reference, **(replaced or {})}
+        patched = Patched(files, frozenset(commit_of(project).deleted), project.tree.executable)
+        return self.run_tests(problem, files, patched)
+
+    def run_tests(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None = None) -> TestRun:
+        original, dependencies = project_of(problem), self.dependencies(problem)
+        project, with_tests = original, inline_tests.restored(original, changed)
+        if patched is not None:
+            project, changed = patched.archived(original, changed)
+            with_tests = {path: text for path, text in with_tests.items() if path not in patched.deleted}
+        linked = replace(project, build=self.surroundings.of(original, dependencies).linking)
+        command = project_command(linked, {**changed, **with_tests}, self._limits(problem), (), {})
+        return TestRun.of(self.surroundings.run(original, dependencies, command))
+
+    def _is_patch(self, sample: Sample) -> bool:
+        # A file of answers does not say which form they have.
+        return super()._is_patch(sample) or sample.text.startswith("diff --git ")
+
+    def _counted_text(self, path: str, text: str) -> str:
+        return inline_tests.removed(path, text)
+
+    def _tests_for_answers(self, project: Project, of_reference: TestRun) -> Sequence[TestResult]:
+        return of_reference.tests  # those that a commit adds to its source files are put into every answer
+
+    def _advice(self, problem: Problem, cause: str) -> str:
+        return "install the project's dependencies, and repeat its data from-repo command on this machine"
