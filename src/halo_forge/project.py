@@ -1,17 +1,20 @@
-"""The frozen data types of work in a tree of files: a project with its commands, and an instance of SWE-bench.
+"""The built-in kinds of `Work`: a project with its commands, a repository's function, and an instance of SWE-bench.
 
 It also has the rules for which paths an answer may write. Nothing is read from disk or run here: `halo_forge.problems`
-loads both, and `halo_forge.tasks` judges their answers.
+loads them, and `halo_forge.tasks` judges their answers.
 """
 
 from __future__ import annotations
 
+import difflib
 import hashlib
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass, field
 from fnmatch import fnmatchcase
 from functools import cached_property
+
+from halo_forge.work import StoredWork, Work
 
 PLACEHOLDER = "raise NotImplementedError  # write this body"
 """Stands in a project's file for the body of the function that a model has to write."""
@@ -81,7 +84,7 @@ SWE_BENCH_REPOSITORIES = frozenset({
 
 
 @dataclass(frozen=True, slots=True)
-class Instance:
+class Instance(Work):
     """A record of SWE-bench: a commit, and the tests that a patch has to pass (docs/reference/swe-bench.md).
 
     Attributes:
@@ -116,11 +119,12 @@ class Instance:
             raise ValueError("'base_commit' must be the hash of a commit")
 
     def identity(self) -> dict[str, object]:
-        """The fields that affect a verdict, as input for `halo_forge.types.Problem.hash`."""
         return {name: value for name, value in asdict(self).items() if name != "gold" and value}
 
+    def stored(self) -> StoredWork:
+        return StoredWork(self.gold or None, tests=self.test_patch or None, tests_to_fix=self.fail_to_pass)
+
     def described(self) -> dict[str, str | None]:
-        """Texts that show a reader how it is tested, by their headings."""
         return {
             "commit": f"{self.repository} {self.commit}",
             "test patch": self.test_patch or None,
@@ -155,7 +159,7 @@ class Commit:
 
 
 @dataclass(frozen=True, slots=True)
-class Project:
+class Project(Work):
     """What an answer changes, and how the result is tested (docs/reference/projects.md).
 
     Attributes:
@@ -206,8 +210,11 @@ class Project:
             return self.is_editable(path) or any(matches(path, pattern) for pattern in self.shown)
         return not any(is_below(path, pattern) for pattern in self.hidden)
 
+    @property
+    def needs_agent(self) -> bool:
+        return self.commit is not None
+
     def identity(self) -> dict[str, object]:
-        """The fields of the project that affect a verdict, as input for `halo_forge.types.Problem.hash`."""
         expected = self.expected_tests or dict(self.reference)
         parts = {"editable": self.editable, "build": self.build, "test": self.test, "expected": expected}
         needs = {name: value for name, value in asdict(self.dependencies).items() if value}
@@ -216,8 +223,18 @@ class Project:
         commit = {} if self.commit is None else {"commit": self.commit.identity(), "reference": dict(self.reference)}
         return {"tree": self.tree.digest, "files": dict(self.files), **parts, **needs, **hidden, **commit}
 
+    def stored(self) -> StoredWork:
+        changed = tuple(path for path, text in self.reference.items() if text != self.text(path))
+        patch = "".join(f"{line}\n" for path in changed for line in self._patch_lines(path))
+        return StoredWork(patch or None, changed)
+
+    def _patch_lines(self, path: str) -> Iterator[str]:
+        old, new = self.text(path), self.reference[path]
+        old_name = "/dev/null" if old is None else f"a/{path}"
+        yield f"diff --git a/{path} b/{path}"
+        yield from difflib.unified_diff((old or "").splitlines(), new.splitlines(), old_name, f"b/{path}", lineterm="")
+
     def described(self) -> dict[str, str | None]:
-        """Texts that show a reader how it is tested, by their headings."""
         return {
             "files": "\n".join(self.paths()),
             "build": self.build,
@@ -241,6 +258,35 @@ class Blank:
     line: int
     roots: tuple[str, ...]
     original: str = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class RepositoryFunction(Work):
+    """A project that lacks the body of one function. pytest runs its expected tests, and it has no commands."""
+
+    project: Project
+    blank: Blank
+
+    @property
+    def needs_agent(self) -> bool:
+        return False
+
+    @property
+    def shares_process(self) -> bool:
+        return False
+
+    @property
+    def function_name(self) -> str:
+        return self.blank.name
+
+    def identity(self) -> dict[str, object]:
+        return self.project.identity()  # `Problem.hash` has always had the blank under a key of its own
+
+    def stored(self) -> StoredWork:
+        return StoredWork(reference_files=self.project.editable, original=self.blank.original)
+
+    def described(self) -> dict[str, str | None]:
+        return self.project.described()
 
 
 def is_test_file(path: str) -> bool:

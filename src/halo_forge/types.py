@@ -20,7 +20,8 @@ from typing import Any
 
 from halo_forge.episode import Episode
 from halo_forge.languages import Language as Language  # re-exported, because other modules import it from here
-from halo_forge.project import Blank, Instance, Project
+from halo_forge.project import Blank, Instance, Project, RepositoryFunction
+from halo_forge.work import Work
 
 UNCATEGORIZED = "uncategorized"  # shown as the category of problems that have none
 
@@ -315,7 +316,7 @@ class Problem:
         stop_at_first_failure: whether the tests after one that failed are left out, for all-or-nothing rewards. They
             count as not passed.
         project: the files that an answer changes, with their tests (`TestStyle.PROJECT`). `prompt` shows them.
-        blank: the function that `project` lacks. pytest then runs its expected tests, and it has no commands.
+        blank: the function that `project` lacks.
         instance: the commit that an answer changes, with its tests (`TestStyle.PROJECT`), in place of a `project`.
         texts: the texts of the data set from which `prompt` was made, for the prompts of other harnesses.
         history: the earlier tries of the one sample that answers this copy of the problem, oldest first.
@@ -323,6 +324,7 @@ class Problem:
         metadata: where the problem comes from; no part of its hash. A task from a repository's history has
             ``repository``. One that was made from a commit also has ``commit``, ``date``, and ``commit_order``, which
             is smaller for the commit's ancestors.
+        own_work: the `work` of any other kind of task. Only the released kinds have fields of their own.
     """
 
     id: str
@@ -359,23 +361,29 @@ class Problem:
     blank: Blank | None = None
     instance: Instance | None = None
     metadata: Mapping[str, str | int] = field(default_factory=dict, compare=False)
+    own_work: Work | None = None
 
     @property
-    def work(self) -> Project | Instance | None:
-        """The tree that an answer changes; ``None`` if the answer is a program of its own."""
-        return self.project or self.instance
+    def work(self) -> Work | None:
+        """The tree that an answer changes, with its tests; ``None`` if the answer is a program of its own."""
+        if self.project is not None and self.blank is not None:
+            return RepositoryFunction(self.project, self.blank)
+        return self.project or self.instance or self.own_work
+
+    @property
+    def is_tree(self) -> bool:
+        """Whether an answer changes files, instead of being a program of its own."""
+        return self.work is not None
 
     @property
     def needs_agent(self) -> bool:
         """Whether an answer changes files that `prompt` does not show, so that a model has to look for itself."""
-        if self.project is not None:
-            return self.project.commit is not None
-        return self.work is not None
+        return (work := self.work) is not None and work.needs_agent
 
     @property
     def test_style(self) -> TestStyle:
         """How an answer is judged."""
-        if self.work is not None:
+        if self.is_tree:
             return TestStyle.PROJECT
         if self.custom is not None:
             return TestStyle.CUSTOM
@@ -396,7 +404,7 @@ class Problem:
     @property
     def shares_process(self) -> bool:
         """Whether the tests run in the answer's process, where it can forge a pass. A project's own commands do."""
-        return self.in_process or (self.work is not None and self.blank is None)
+        return self.in_process or ((work := self.work) is not None and work.shares_process)
 
     @cached_property  # a run asks several times, and tests may have many megabytes
     def hash(self) -> str:

@@ -1,7 +1,13 @@
-"""What an import loads. The layers themselves are a contract in pyproject.toml, which `make check` holds."""
+"""What modules load and know. The layers themselves are a contract in pyproject.toml, which `make check` holds."""
 
+import ast
 import subprocess
 import sys
+from pathlib import Path
+
+import pytest
+
+import halo_forge
 
 
 def test_a_trainer_gets_no_store_models_or_sandbox_with_the_rewards() -> None:
@@ -9,3 +15,16 @@ def test_a_trainer_gets_no_store_models_or_sandbox_with_the_rewards() -> None:
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
     assert "halo_forge.judge" in loaded
     assert not {f"halo_forge.{name}" for name in ("store", "models", "sandbox", "runs")}.intersection(loaded)
+
+
+@pytest.mark.slow
+def test_few_files_outside_the_tasks_know_the_built_in_kinds() -> None:
+    """A file that reads these attributes may need another branch for a new kind. Use `Problem.work`, or a `Kind`."""
+
+    def asks(path: Path) -> bool:
+        names = {node.attr for node in ast.walk(ast.parse(path.read_bytes())) if isinstance(node, ast.Attribute)}
+        return not names.isdisjoint({"project", "instance", "blank", "own_work"})
+
+    source = Path(halo_forge.__file__).parent
+    asking = [path.name for path in source.rglob("*.py") if source / "tasks" not in path.parents and asks(path)]
+    assert len(asking) <= 8, asking

@@ -1,4 +1,4 @@
 """Finds what a model has answered in its text: a program (`extract`), or edits to a project's files (`edits`).
 
-Nothing is compiled or run here.
+`code_blocks` writes those forms. Nothing is compiled or run here.
 """

@@ -14,7 +14,7 @@ from halo_forge.audit import trivial
 from halo_forge.audit.mutants import mutants
 from halo_forge.audit.several_answers import why_checker
 from halo_forge.runs.submissions import SubmissionJudge
-from halo_forge.tasks.project.messages import blames_the_code, ran_no_test
+from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, SampleForm, Submission, TestStyle, Verdict
 from halo_forge.verifiers.base import Verifier
 from halo_forge.verifiers.verdict import judge
@@ -88,7 +88,7 @@ class Auditor:
         if problem.test_style is TestStyle.COMPILE:
             found.findings[AuditFinding.NO_TESTS] = "every answer that compiles passes"
             return found
-        if problem.work is not None:
+        if problem.is_tree:
             self._untouched(problem, found)
             return found
         if (sign := why_checker(problem, reference)) is not None:
@@ -118,17 +118,13 @@ class Auditor:
 
     def _untouched(self, problem: Problem, found: ProblemAudit) -> None:
         """Judge the project's unchanged files. Without a reference solution, only this can reveal a broken project."""
-        project = problem.project
-        answer = "" if project is None else trivial.untouched(project)  # other tasks check the empty patch themselves
-        verdict = judge(self._verifier, problem, Sample(problem.id, 0, answer))
+        kind = kind_of(problem)
+        verdict = judge(self._verifier, problem, Sample(problem.id, 0, kind.idle_answer(problem)))
         if verdict.passed:
             found.findings[AuditFinding.EMPTY_PASSES] = "the project passes as it is"
         elif verdict.outcome is Outcome.JUDGE_ERROR:
             found.findings.setdefault(AuditFinding.NOT_JUDGED, verdict.detail)
-        elif project is None or problem.solution is not None:
-            return
-        elif ran_no_test(verdict) and not blames_the_code(verdict.detail, project):
-            why = "no test runs, and nothing shows that an answer could change that; fix it, or add a 'reference'"
+        elif problem.solution is None and (why := kind.why_broken(problem, verdict)) is not None:
             found.findings[AuditFinding.NOT_JUDGED] = f"{why}\n{verdict.detail}"
 
     def _published(self, problem: Problem, found: ProblemAudit) -> None:

@@ -12,12 +12,9 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 
-from halo_forge.answers.code_blocks import whole_files
-from halo_forge.project import Project
 from halo_forge.types import Problem
 
 _LONGEST_CONSTANT = 1 << 20  # characters
-_ADDS_EMPTY_FILE = "diff --git a/.untouched b/.untouched\nnew file mode 100644\n"
 _CALLED = re.compile(r"(?:(\w+)\(\)\.)?(\w+)")  # f, or Solution().f
 _EQUALITY = ("assertEqual", "assertEquals", "assertIs", "assertAlmostEqual", "assertListEqual", "assertCountEqual")
 
@@ -28,14 +25,6 @@ def parsed(source: str) -> ast.Module | None:
         return ast.parse(source)
     except (SyntaxError, ValueError, RecursionError, MemoryError):
         return None
-
-
-def untouched(project: Project) -> str:
-    """An answer that changes nothing: the project's editable files as they are, or an empty file if none exist."""
-    if project.commit is not None:  # nearly its whole tree is editable
-        return _ADDS_EMPTY_FILE
-    files = {path: str(project.text(path)) for path in project.paths() if project.is_editable(path)}
-    return whole_files(files or {project.editable[0].replace("*", "empty"): ""})
 
 
 def constant_output(problem: Problem) -> str | None:

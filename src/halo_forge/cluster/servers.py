@@ -19,7 +19,7 @@ from halo_forge.cluster.dispatch import JudgeLost, ProcessorsBusy, SampleToJudge
 from halo_forge.cluster.node import Installation, NodeJob
 from halo_forge.errors import JudgeError, ToolchainError, UserError, first_line
 from halo_forge.problems.wire import to_wire
-from halo_forge.tasks.project.verifier import project_limits
+from halo_forge.tasks.registry import kind_of
 from halo_forge.types import JSONObject, Language, Limits, Outcome, Problem, SampleKey, Verdict
 from halo_forge.verifiers.registry import AUTO
 
@@ -160,12 +160,10 @@ class ServerJudge:
         return ToolchainError(why)
 
 
-def _with_own_limits(problem: Problem, limits: Limits) -> Problem:
+def _with_own_limits(problem: Problem, of_run: Limits) -> Problem:
     """The problem with the run's limits where it has none, because a server does not know the run."""
-    own = problem.limits
-    if problem.project is not None:
-        limits = project_limits(limits)
-    elif problem.work is not None:  # other tasks derive their limits from their reference
+    own, limits = problem.limits, kind_of(problem).limits(of_run)
+    if limits is None:
         return problem
     return replace(
         problem,

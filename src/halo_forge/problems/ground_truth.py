@@ -59,7 +59,7 @@ def ground_truth_of(problem: Problem, limits: Limits) -> str:
         raise NotExpressible("its tests cannot be used")
     if problem.test_style is TestStyle.COMPILE:
         raise NotExpressible("it has no tests")
-    if problem.blank is not None or problem.needs_agent:
+    if problem.is_tree and (problem.needs_agent or not isinstance(problem.work, Project)):
         raise NotExpressible("its tests need the repository's directory")
     limits = problem.limits.apply(limits)
     text = json.dumps(_MARK | _keys(problem, limits))

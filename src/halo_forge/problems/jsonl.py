@@ -46,7 +46,7 @@ from halo_forge.problems.projects.blanks import BlankRecord, with_blank
 from halo_forge.problems.projects.commits import CommitRecord, with_commit
 from halo_forge.problems.projects.keys import ProjectRecord, named_tree, read_project
 from halo_forge.problems.projects.objects import objects_beside
-from halo_forge.problems.references import reference_files, reference_text
+from halo_forge.problems.references import stored_work
 from halo_forge.types import (
     Case,
     Checker,
@@ -353,21 +353,20 @@ class StoredProblem:
 def to_stored(problem: Problem) -> JSONObject:
     """The JSON object that a run stores for `problem`."""
     cases = list(_first_cases(problem))
-    tests = problem.tests if problem.instance is None else problem.instance.test_patch or None
-    reference = reference_text(problem)
+    work = stored_work(problem)
     fields: JSONObject = {
         "id": problem.id,
         "prompt": truncate(problem.prompt, _MAX_TEXT_CHARS),
         "language": problem.language.value,
         "category": problem.category,
         "difficulty": problem.difficulty,
-        "tests": None if tests is None else truncate(tests, _MAX_TEXT_CHARS),
+        "tests": _shortened(work.tests),
         "cases": cases,
         "cases_left_out": len(problem.cases) - len(cases),
-        "original": None if problem.blank is None else truncate(problem.blank.original, _MAX_TEXT_CHARS),
-        "reference": None if reference is None else truncate(reference, _MAX_TEXT_CHARS),
-        "reference_files": reference_files(problem),
-        "tests_to_fix": [] if problem.instance is None else list(problem.instance.fail_to_pass),
+        "original": _shortened(work.original),
+        "reference": _shortened(work.reference),
+        "reference_files": list(work.reference_files or ()),
+        "tests_to_fix": list(work.tests_to_fix),
     }
     return {name: value for name, value in fields.items() if value not in (None, [], 0)}
 
@@ -389,6 +388,10 @@ def parse_stored(fields: JSONObject) -> StoredProblem:
         return StoredProblem(**texts, cases=cases, cases_left_out=int(fields.get("cases_left_out", 0)))
     except (KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"not a problem of a run: {error}") from error
+
+
+def _shortened(text: str | None) -> str | None:
+    return None if text is None else truncate(text, _MAX_TEXT_CHARS)
 
 
 def _first_cases(problem: Problem) -> Iterator[JSONObject]:

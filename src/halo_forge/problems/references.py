@@ -2,36 +2,25 @@
 
 from __future__ import annotations
 
-import difflib
-from collections.abc import Iterator
+from dataclasses import replace
 
 from halo_forge.answers.edits.diffs import unquoted
-from halo_forge.project import Project
 from halo_forge.types import Problem, SampleForm
+from halo_forge.work import StoredWork
 
 _HEADER = "diff --git "
 
 
-def reference_text(problem: Problem) -> str | None:
-    """The reference in the form of an agent's answer: a patch if the problem has a tree, or else the program."""
-    if problem.instance is not None:
-        return problem.instance.gold or None
-    if problem.project is not None:
-        return "".join(_patch_lines(problem.project)) or None
-    if problem.solution is not None and problem.solution_form is SampleForm.COMPLETION:
-        return problem.prompt + problem.solution
-    return problem.solution
-
-
-def reference_files(problem: Problem) -> list[str]:
-    """The files that the reference changes; empty if there is no reference, or no tree."""
-    if problem.instance is not None:
-        return changed_files(problem.instance.gold)
-    if problem.blank is not None and problem.project is not None:
-        return list(problem.project.editable)
-    if problem.project is not None:
-        return [path for path, text in problem.project.reference.items() if text != problem.project.text(path)]
-    return []
+def stored_work(problem: Problem) -> StoredWork:
+    """What a run stores of a problem's tests and reference. The reference has the form of an agent's answer."""
+    if (work := problem.work) is None:
+        is_completion = problem.solution is not None and problem.solution_form is SampleForm.COMPLETION
+        program = f"{problem.prompt}{problem.solution}" if is_completion else problem.solution
+        return StoredWork(program, tests=problem.tests)
+    stored = work.stored()
+    if stored.reference_files is None:
+        return replace(stored, reference_files=tuple(changed_files(stored.reference or "")))
+    return stored
 
 
 def changed_files(patch: str) -> list[str]:
@@ -52,14 +41,3 @@ def _paths_of(names: str) -> list[str]:
         old, _, rest = names.partition(separator)
         new = separator[1:] + rest
     return [unquoted(path)[2:] for path in (old, new)]
-
-
-def _patch_lines(project: Project) -> Iterator[str]:
-    for path, new in project.reference.items():
-        old = project.text(path)
-        if new == old:
-            continue
-        yield f"{_HEADER}a/{path} b/{path}\n"
-        old_name = "/dev/null" if old is None else f"a/{path}"
-        lines = difflib.unified_diff((old or "").splitlines(), new.splitlines(), old_name, f"b/{path}", lineterm="")
-        yield from (f"{line}\n" for line in lines)

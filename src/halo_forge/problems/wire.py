@@ -9,21 +9,28 @@ from __future__ import annotations
 import base64
 from dataclasses import asdict, replace
 
-from pydantic import Base64Bytes, BaseModel, field_validator
+from pydantic import Base64Bytes, BaseModel, ConfigDict, field_validator
 
-from halo_forge.errors import UserError
+from halo_forge.errors import JudgeError, UserError
 from halo_forge.project import Project, Tree, is_inside
 from halo_forge.types import JSONObject, Problem
 
 
 def to_wire(problem: Problem) -> JSONObject:
-    """The problem as JSON for a request. A project's files are sent separately in Base64, because JSON has no bytes."""
+    """The problem as JSON for a request. A project's files are sent separately in Base64, because JSON has no bytes.
+
+    Raises:
+        JudgeError: the form has no place for the problem's work.
+    """
+    if problem.own_work is not None:
+        raise JudgeError("no judge server knows this kind of task; judge it here, or on a Ray cluster")
     project = problem.project or Project(Tree(), editable=(), test="")
     commit = project.commit and replace(project.commit, earlier_tests=Tree())  # only an agent needs them
     fields = asdict(replace(problem, project=replace(project, tree=Tree(), commit=commit)))
     instance = fields.pop("instance")
+    del fields["own_work"]
     del fields["metadata"]  # no verdict depends on it
-    if problem.work is None:
+    if not problem.is_tree:
         return {"problem": fields | {"project": None}}
     fields["project"] |= {"tree": {}, "instance": instance}
     if commit is None:
@@ -36,6 +43,8 @@ def to_wire(problem: Problem) -> JSONObject:
 
 class WireProblem(BaseModel):
     """The keys of a request that `to_wire` has written."""
+
+    model_config = ConfigDict(arbitrary_types_allowed=True)  # so `Problem.own_work` takes nothing but null
 
     problem: Problem
     tree: dict[str, Base64Bytes] = {}

@@ -17,7 +17,7 @@ def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str,
     Args:
         use, used: the verb for messages, such as ``train on`` and ``trained on``.
     """
-    kept = tuple(problem for problem in problems if not (problem.in_process and problem.blank))
+    kept = tuple(problem for problem in problems if not _is_marked(problem))
     why = "their tests run in the answer's process, where a model can learn to forge a pass"
     advice = "--allow-in-process takes them"
     if not kept:
@@ -28,3 +28,8 @@ def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str,
         silenced = "--allow-in-process hides this warning"
         listener(Note(f"warning: {shared} of {len(kept)} problems are {used} although {why}; {silenced}"))
     return kept
+
+
+def _is_marked(problem: Problem) -> bool:
+    """Whether a problem is marked ``in_process`` although its kind of task can keep tests and answer apart."""
+    return problem.in_process and problem.work is not None and not problem.work.shares_process

@@ -15,12 +15,12 @@ from halo_forge.types import Problem
 
 def refuse_shown_answers(parts: Split) -> None:
     """Raise `ProblemFileError` if the workspace of a training problem shows the answer to a dev or test problem."""
-    train = [problem for problem in parts.train if problem.work is not None]
+    train = [problem for problem in parts.train if problem.is_tree]
     for held_out, advice in (
         (parts.test, "train on another repository (--train-prompts), or on older commits"),
         (parts.dev, "give --dev-share 0"),
     ):
-        with_trees = [problem for problem in held_out if problem.work is not None]
+        with_trees = [problem for problem in held_out if problem.is_tree]
         for trained, tested in product(train, with_trees):
             if _shows_answer(trained, tested):
                 raise ProblemFileError(

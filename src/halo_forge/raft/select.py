@@ -17,8 +17,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from halo_forge.answers.edits import edited_files
-from halo_forge.answers.extract import Refusal, as_answered, extract_code
+from halo_forge.answers.extract import as_answered, extract_code
 from halo_forge.errors import JudgeError
 from halo_forge.raft.enums import Keep
 from halo_forge.raft.episodes import ended_by_itself, episode_length
@@ -63,18 +62,10 @@ def normalised_program(problem: Problem, sample: Sample) -> str | None:
     """The normalised program of an answer; ``None`` if it contains no code."""
     if sample.form is SampleForm.PATCH:
         return sample.text.strip() or None
-    if problem.blank is not None:
-        from halo_forge.tasks.repository.verifier import answer_code  # needs Linux, unlike reports of a run
+    if problem.is_tree:
+        from halo_forge.tasks.registry import kind_of  # needs Linux, unlike reports of a run
 
-        function = answer_code(problem, sample)
-        return None if isinstance(function, Refusal) else _normalised(function, problem.language)
-    if problem.needs_agent:
-        return sample.text.strip() or None
-    if problem.project is not None:
-        files = edited_files(problem, sample)
-        if isinstance(files, Refusal):
-            return None
-        return "\n".join(f"{path}\n{_normalised(text, problem.language)}" for path, text in sorted(files.items()))
+        return kind_of(problem).normalised(problem, sample, lambda code: _normalised(code, problem.language))
     problem = as_answered(problem, sample)
     if sample.form is SampleForm.COMPLETION:
         code: str | None = problem.prompt + sample.text

@@ -65,7 +65,7 @@ def to_judge(episode: Text, problem: Problem) -> tuple[str, Problem]:
 
     In a project, the edits of earlier turns still apply, so they become the problem's history.
     """
-    if problem.work is None:
+    if not problem.is_tree:
         return last_code(episode, problem), problem
     edits = [part for part in _parts(episode) if _EDITS.search(part)]
     *earlier, last = edits or [last_code(episode, problem)]

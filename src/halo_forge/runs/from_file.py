@@ -58,7 +58,7 @@ class FromFile:
 
     def answered(self) -> set[str] | None:
         """The ids of the problems that have a sample; ``None`` for ordinary problems, whose files may be huge."""
-        if all(problem.work is None for problem in self._problems.problems):
+        if not any(problem.is_tree for problem in self._problems.problems):
             return None
         return set(count_samples(self._path, self._problems))
 
@@ -146,7 +146,7 @@ class FromFile:
     @cached_property
     def model_names(self) -> dict[str, str]:
         """The model that the first prediction for each problem names, by the problem's id. A file may mix models."""
-        if all(problem.work is None for problem in self._problems.problems):
+        if not any(problem.is_tree for problem in self._problems.problems):
             return {}
         given: dict[str, object] = {}
         for found in islice(raw_samples(self._path, self._problems), self.total):

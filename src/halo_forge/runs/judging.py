@@ -168,7 +168,7 @@ def open_judging(
 
 def _check_commands(problems: ProblemSet, verifier_name: str) -> None:
     """Check that the chosen verifier can run the test commands that problems define themselves."""
-    project = next((problem.id for problem in problems.problems if problem.work is not None), None)
+    project = next((problem.id for problem in problems.problems if problem.is_tree), None)
     if project is not None and verifier_name != AUTO:
         raise UserError(f"problem '{project}' is a project with its own commands; leave --verifier out")
     own = [problem.id for problem in problems.problems if problem.custom is not None]

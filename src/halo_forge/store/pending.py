@@ -21,7 +21,6 @@ class ProblemFacts:
 
     Attributes:
         has_tests: false if an answer only has to compile.
-        is_tree: whether an answer changes files, instead of being a program of its own.
     """
 
     id: str
@@ -44,7 +43,7 @@ class ProblemFacts:
             category=problem.category,
             entry_point=problem.entry_point,
             has_tests=problem.test_style is not TestStyle.COMPILE,
-            is_tree=problem.work is not None,
+            is_tree=problem.is_tree,
         )
 
 

@@ -10,7 +10,7 @@ from halo_forge.dependencies.store import Dependency
 from halo_forge.events import Listener
 from halo_forge.plan import Download
 from halo_forge.sandbox.workspace import Workspace
-from halo_forge.types import Answer, Language, Problem, Sample, Verdict
+from halo_forge.types import Answer, Language, Limits, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext, Verifier
 
 
@@ -47,9 +47,17 @@ class TaskContext:
     versions: Mapping[Language, Mapping[str, str]]
 
 
-@dataclass(frozen=True, slots=True)
+Normalise = Callable[[str], str]
+"""Removes what does not matter from source code, such as its comments."""
+
+
+def _whole_text(problem: Problem, sample: Sample, normalise: Normalise) -> str | None:
+    return sample.text.strip() or None
+
+
+@dataclass(frozen=True, slots=True, eq=False)
 class Kind:
-    """A kind of task, with the parts that need no sandbox.
+    """A kind of task, with the parts that need no sandbox. Only the first three have to be given.
 
     Attributes:
         accepts: whether a problem is of this kind.
@@ -57,6 +65,11 @@ class Kind:
         open: makes the task, once for each judge. It must be quick, because every judge opens every kind.
         typical_steps: of an episode, for the estimate in a plan.
         known_fault: why a problem cannot be judged on this machine, if that is known without running anything.
+        normalised: a text that is equal for answers with the same code, so that a model is trained on only one of them;
+            ``None`` for an answer without code.
+        limits: the limits of a problem that has none of its own, given the run's; ``None`` if the task finds them.
+        idle_answer: an answer that changes nothing. ``data check`` makes sure that it fails.
+        why_broken: given the verdict on that answer, why no answer could pass a problem that has no reference.
     """
 
     accepts: Callable[[Problem], bool]
@@ -64,6 +77,10 @@ class Kind:
     open: Callable[[TaskContext], Task]
     typical_steps: int = 6
     known_fault: Callable[[Problem], str | None] = lambda problem: None
+    normalised: Callable[[Problem, Sample, Normalise], str | None] = _whole_text
+    limits: Callable[[Limits], Limits | None] = lambda of_run: None
+    idle_answer: Callable[[Problem], str] = lambda problem: ""
+    why_broken: Callable[[Problem, Verdict], str | None] = lambda problem, verdict: None
 
 
 @dataclass(frozen=True, slots=True)

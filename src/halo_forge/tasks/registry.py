@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 
 from halo_forge.dependencies.store import Dependency
+from halo_forge.errors import UserError, quote
 from halo_forge.events import Listener
 from halo_forge.plan import Download
 from halo_forge.tasks import single_file
@@ -25,12 +26,15 @@ KINDS: Mapping[str, Kind] = {
     "project": project.KIND,
     "single file": single_file.KIND,
 }
-"""A problem belongs to the first kind that accepts it. The last kind accepts every problem."""
+"""A problem belongs to the first kind that accepts it."""
 
 
 def kind_of(problem: Problem) -> Kind:
-    """The kind of task that a problem is."""
-    return next(kind for kind in KINDS.values() if kind.accepts(problem))
+    """The kind of task that a problem is. Raises `UserError` if there is none."""
+    for kind in KINDS.values():
+        if kind.accepts(problem):
+            return kind
+    raise UserError(f"no kind of task accepts the {type(problem.work).__name__} of problem {quote(problem.id)}")
 
 
 class Tasks:

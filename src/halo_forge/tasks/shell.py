@@ -12,7 +12,7 @@ from halo_forge.sandbox.environment import MEBIBYTE, PATH
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Task
 from halo_forge.tasks.registry import Tasks, kind_of
-from halo_forge.types import Answer, CommandResult, KilledBy, Problem, SampleForm, TestStyle
+from halo_forge.types import Answer, CommandResult, KilledBy, Problem, SampleForm
 
 _OUTPUT_MB = 64  # a careless grep in django prints 35 MB
 _WALL_PER_CPU = 2  # the limit on elapsed time only ends commands that wait
@@ -56,7 +56,7 @@ class AgentShell:
     def answer(self, submitted: str | None = None) -> Answer:
         if submitted is None:
             return self.task.answer(self.problem, self.workspace)
-        if self.problem.test_style is TestStyle.PROJECT:
+        if self.problem.is_tree:
             return Answer(submitted, SampleForm.PATCH)
         # An ordinary problem is judged by its file, so a patch only says that the agent has submitted.
         return self.answer() if submitted else Answer("", SampleForm.PROGRAM)

@@ -75,4 +75,9 @@ def _first_text(problem: Problem) -> str:
     return problem.prompt if problem.prompt_is_code else ""
 
 
-KIND = Kind(lambda problem: True, describe, SingleFileTask)
+KIND = Kind(
+    accepts=lambda problem: not problem.is_tree,
+    describe=describe,
+    open=SingleFileTask,
+    limits=lambda of_run: of_run,
+)

@@ -34,13 +34,14 @@ def feedback(problem: Problem, sample: Sample, verdict: Verdict, kind: Feedback 
     """The feedback message for a sample that failed, at most `MAX_BYTES` long."""
     found = _full_details(problem, verdict) if kind is Feedback.FULL else verdict.errors or ""
     outcome = _OUTCOMES.get(verdict.outcome, "Your answer fails.")
-    if verdict.outcome is Outcome.NO_CODE and problem.blank:  # the answer may contain other code
-        outcome = f"Your answer does not define `{problem.blank.name}`."
+    function = None if problem.work is None else problem.work.function_name
+    if verdict.outcome is Outcome.NO_CODE and function is not None:  # the answer may contain other code
+        outcome = f"Your answer does not define `{function}`."
     parts = (
         outcome,
         _CUT_OFF if sample.finish_reason is FinishReason.LENGTH else "",
         "" if verdict.outcome is Outcome.NO_CODE else _shortened(_RANDOM_PARTS.sub("", found), _MAX_ERRORS),
-        _ASK_FOR_CODE if problem.work is None or problem.blank else _ASK_FOR_EDITS,
+        _ASK_FOR_EDITS if problem.is_tree and function is None else _ASK_FOR_CODE,
     )
     return "\n\n".join(filter(None, parts))
 

@@ -25,6 +25,6 @@ def test_a_problem_is_read_as_it_was_written(problem: Problem) -> None:
 
 def test_an_instance_keeps_its_released_form_and_hash() -> None:
     sent = to_wire(PROBLEMS["instance"])["problem"]
-    assert "instance" not in sent
+    assert not {"instance", "own_work"} & sent.keys()
     assert (sent["project"]["instance"]["repository"], sent["project"]["editable"]) == ("a/b", ())
     assert PROBLEMS["instance"].hash == "807474b63b36690e"

@@ -132,7 +132,7 @@ def program_digest(problem: Problem, sample: Sample) -> str | None:
     chooses its language, and if the problem is a project.
     """
     left_out = () if sample.episode is None else sample.episode.left_out  # the verdict names them
-    if problem.work is not None:  # the edits of earlier tries count too
+    if problem.is_tree:  # the edits of earlier tries count too
         answers = (problem.id, sample.form, *(turn.answer for turn in problem.history), sample.text, *left_out)
         return hashlib.sha256(ascii(answers).encode()).hexdigest()[:32]
     answered = as_answered(problem, sample)

@@ -106,7 +106,7 @@ def read_file(
 ) -> Iterator[Answer]:
     """Yield the answers of a file in any supported format. For `skip`, see `read_items`."""
     with open_file(path, source) as stream:
-        items = read_items(stream, source, skip, allows_spread=problem_set.problems[0].work is not None)
+        items = read_items(stream, source, skip, allows_spread=problem_set.problems[0].is_tree)
         first = next(items, None)
         if first is None:
             return

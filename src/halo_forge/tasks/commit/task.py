@@ -12,11 +12,12 @@ from halo_forge.tasks.commit.surroundings import commit_of
 from halo_forge.tasks.commit.verifier import CommitVerifier
 from halo_forge.tasks.patches import collect_patch
 from halo_forge.tasks.project.task import patch_rules, visible_files
-from halo_forge.tasks.project.verifier import project_of
+from halo_forge.tasks.project.verifier import project_limits, project_of
 from halo_forge.tasks.workspaces import open_tree
 from halo_forge.types import Answer, Problem, Sample, Verdict
 
 _NOT_KEPT = "Your changes to the tests, to their configuration and to the declared dependencies are not kept."
+_ADDS_EMPTY_FILE = "diff --git a/.untouched b/.untouched\nnew file mode 100644\n"  # an empty patch runs no test
 
 
 def describe(problem: Problem) -> str:
@@ -55,4 +56,6 @@ KIND = Kind(
     accepts=lambda problem: problem.project is not None and problem.project.commit is not None,
     describe=describe,
     open=CommitTask,
+    limits=project_limits,
+    idle_answer=lambda problem: _ADDS_EMPTY_FILE,
 )

@@ -6,16 +6,20 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
+from halo_forge.answers.code_blocks import whole_files
+from halo_forge.answers.edits import edited_files
+from halo_forge.answers.extract import Refusal
 from halo_forge.dependencies import packages_of
 from halo_forge.dependencies.installed import link_npm_packages
 from halo_forge.dependencies.store import Dependency
 from halo_forge.project import Project, Tree, matches
 from halo_forge.sandbox.workspace import Workspace
-from halo_forge.tasks.base import Kind, NeedsSetUp, TaskContext
+from halo_forge.tasks.base import Kind, NeedsSetUp, Normalise, TaskContext
 from halo_forge.tasks.patches import PatchRules, collect_patch
 from halo_forge.tasks.project.applying import files_of
 from halo_forge.tasks.project.command import tree_archive
-from halo_forge.tasks.project.verifier import ProjectVerifier, project_of
+from halo_forge.tasks.project.messages import blames_the_code, ran_no_test
+from halo_forge.tasks.project.verifier import ProjectVerifier, project_limits, project_of
 from halo_forge.tasks.repository.originals import Originals
 from halo_forge.tasks.workspaces import Surroundings, open_tree, with_tools
 from halo_forge.types import Answer, Problem, Sample, Verdict
@@ -103,9 +107,33 @@ def _failed_package(problem: Problem) -> str | None:
     return None
 
 
+def _normalised(problem: Problem, sample: Sample, normalise: Normalise) -> str | None:
+    files = edited_files(problem, sample)
+    if isinstance(files, Refusal):
+        return None
+    return "\n".join(f"{path}\n{normalise(text)}" for path, text in sorted(files.items()))
+
+
+def idle_answer(problem: Problem) -> str:
+    """The project's editable files as they are, or an empty file if none exist."""
+    project = project_of(problem)
+    files = {path: str(project.text(path)) for path in project.paths() if project.is_editable(path)}
+    return whole_files(files or {project.editable[0].replace("*", "empty"): ""})
+
+
+def _why_broken(problem: Problem, of_idle_answer: Verdict) -> str | None:
+    if ran_no_test(of_idle_answer) and not blames_the_code(of_idle_answer.detail, project_of(problem)):
+        return "no test runs, and nothing shows that an answer could change that; fix it, or add a 'reference'"
+    return None
+
+
 KIND = Kind(
     accepts=lambda problem: problem.project is not None,
     describe=describe,
     open=ProjectTask,
     known_fault=_failed_package,
+    normalised=_normalised,
+    limits=project_limits,
+    idle_answer=idle_answer,
+    why_broken=_why_broken,
 )

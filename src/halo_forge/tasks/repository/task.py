@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from pathlib import PurePosixPath
 
+from halo_forge.answers.extract import Refusal
 from halo_forge.project import PLACEHOLDER
 from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.workspace import Workspace
-from halo_forge.tasks.base import Kind, TaskContext
+from halo_forge.tasks.base import Kind, Normalise, TaskContext
 from halo_forge.tasks.patches import collect_patch
-from halo_forge.tasks.project.task import patch_rules, visible_files
+from halo_forge.tasks.project.task import idle_answer, patch_rules, visible_files
+from halo_forge.tasks.project.verifier import project_limits
 from halo_forge.tasks.repository.jobs import with_visible_files
-from halo_forge.tasks.repository.verifier import RepositoryVerifier, parts_of
+from halo_forge.tasks.repository.verifier import RepositoryVerifier, answer_code, parts_of
 from halo_forge.tasks.workspaces import Surroundings, open_tree
 from halo_forge.types import Answer, Problem, Sample, Verdict
 
@@ -56,4 +58,16 @@ class RepositoryTask:
         return self._verifier.verify(problem, sample)
 
 
-KIND = Kind(lambda problem: problem.blank is not None, describe, RepositoryTask)
+def _normalised(problem: Problem, sample: Sample, normalise: Normalise) -> str | None:
+    function = answer_code(problem, sample)
+    return None if isinstance(function, Refusal) else normalise(function)
+
+
+KIND = Kind(
+    accepts=lambda problem: problem.blank is not None,
+    describe=describe,
+    open=RepositoryTask,
+    normalised=_normalised,
+    limits=project_limits,
+    idle_answer=idle_answer,
+)
