@@ -87,7 +87,7 @@ def test_vllm_has_the_models_context_until_it_says_how_much_fits(
 
     from halo_forge.models.transformers.load import context_of
     from halo_forge.models.vllm import engine as vllm
-    from halo_forge.solvers.agent import probe
+    from halo_forge.solvers.episodes import probe
 
     monkeypatch.setattr(vllm, "VllmProcess", ShortOfMemory)
     own_limit = context_of(AutoConfig.from_pretrained(small_directory))

@@ -15,7 +15,7 @@ import pytest
 
 from halo_forge.models.messages import Prompt
 from halo_forge.models.wire import chat, served
-from halo_forge.solvers.agent import probe
+from halo_forge.solvers.agent.solver import check_conversation
 from support import real_servers
 from support.asking import HASTY
 from support.loops import TOOLS, ending, play_on, server_engine
@@ -74,7 +74,7 @@ def test_the_rendered_prompt_has_the_earlier_thinking(place: tuple[RealServer, s
 
 def test_a_growing_conversation_ends_with_a_full_context(place: tuple[RealServer, str], tmp_path: Path) -> None:
     with server_engine(f"{place[1]}#good", RETRY, max_tokens=64) as engine:
-        assert probe.check_conversation(engine, TOOLS, threading.Event()) is TOOLS
+        assert check_conversation(engine, TOOLS, threading.Event()) is TOOLS
         (sample,) = play_on(engine, tmp_path, max_steps=50)
     assert sample.episode is not None
     assert (ending(sample), sample.error) == ("context_full", None)

@@ -17,9 +17,9 @@ from halo_forge.models.openai.address import parse_address
 from halo_forge.models.openai.engine import OpenAIEngine
 from halo_forge.models.openai.http import RetryPolicy
 from halo_forge.solvers.agent.config import AgentConfig, own_config
-from halo_forge.solvers.agent.lanes import Lanes
 from halo_forge.solvers.agent.loop import Agent
 from halo_forge.solvers.base import AgentSettings
+from halo_forge.solvers.episodes.lanes import Lanes
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Answer, CommandResult, FinishReason, Language, Problem, Sample, SampleForm
 from support.asking import HASTY

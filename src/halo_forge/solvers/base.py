@@ -6,16 +6,14 @@ import threading
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import asdict, dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from halo_forge.episode import AgentFormat, EpisodeProgress
 from halo_forge.models.base import Engine, Sampler, SamplingSettings
 from halo_forge.models.messages import Reply
+from halo_forge.solvers.episodes.workspaces import Workspaces
 from halo_forge.store import RunStore
 from halo_forge.types import JSONObject, Prices
-
-if TYPE_CHECKING:
-    from halo_forge.solvers.agent.loop import Workspaces
 
 
 @dataclass(frozen=True, slots=True)

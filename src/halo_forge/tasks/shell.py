@@ -20,7 +20,7 @@ _WALL_PER_CPU = 2  # the limit on elapsed time only ends commands that wait
 
 @dataclass(frozen=True, slots=True)
 class AgentShell:
-    """An open workspace, as `halo_forge.solvers.agent.loop.Shell`."""
+    """An open workspace, as `halo_forge.solvers.episodes.workspaces.Shell`."""
 
     task: Task
     problem: Problem
@@ -63,7 +63,7 @@ class AgentShell:
 
 
 class AgentWorkspaces:
-    """Implements `halo_forge.solvers.agent.loop.Workspaces`. Safe to use from several threads at once."""
+    """Implements `halo_forge.solvers.episodes.workspaces.Workspaces`. Safe to use from several threads at once."""
 
     def __init__(self, tasks: Tasks) -> None:
         """Raises `ToolchainError` if git is missing."""

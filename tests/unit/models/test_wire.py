@@ -16,7 +16,7 @@ from openai.types.responses import Response, ResponseInputItemParam
 from pydantic import TypeAdapter
 
 from halo_forge.models.base import capabilities
-from halo_forge.solvers.agent import probe
+from halo_forge.solvers.agent.solver import check_conversation
 from support.agents import bash, is_probe, said, step_number
 from support.loops import TOOLS, ending, play_on, server_engine
 from support.serving import Act, Body, delta, error, serving, stream
@@ -247,7 +247,7 @@ def test_one_refused_conversation_does_not_cost_the_others_their_thinking(tmp_pa
         return "Invalid signature in reasoning" if is_moody.is_set() and "reasoning" in reply else None
 
     with thinking_server({"reasoning": "Hm."}, refusal=refusal) as server, server_engine(server.url) as engine:
-        probe.check_conversation(engine, TOOLS, threading.Event())
+        check_conversation(engine, TOOLS, threading.Event())
         is_moody.set()
         (sample,) = play_on(engine, tmp_path)
     assert ending(sample) == "refused"

@@ -15,10 +15,10 @@ import pytest
 from halo_forge.errors import EngineError, ModelError
 from halo_forge.models.base import GenerationRequest
 from halo_forge.models.openai.http import RetryPolicy
-from halo_forge.solvers.agent import probe
 from halo_forge.solvers.agent.config import AgentConfig
-from halo_forge.solvers.agent.lanes import Lanes
-from halo_forge.solvers.agent.watching import CacheWatch, unless_all_refused
+from halo_forge.solvers.agent.solver import check_conversation
+from halo_forge.solvers.episodes.lanes import Lanes
+from halo_forge.solvers.episodes.watching import CacheWatch, unless_all_refused
 from halo_forge.types import FinishReason, Language, Problem, Sample, Turn
 from support.agents import bash, call, is_probe, said, scripted, step_number
 from support.asking import HASTY, PROBLEM, ask
@@ -233,7 +233,7 @@ def test_the_probe_finds_a_conversation_that_is_always_refused(
         server_engine(server.url) as engine,
         pytest.raises(ModelError, match=f"with {words} .HTTP 500: Ceci ne va pas"),
     ):
-        probe.check_conversation(engine, TOOLS, threading.Event())
+        check_conversation(engine, TOOLS, threading.Event())
 
 
 @pytest.mark.parametrize("config", [TOOLS, TEXT], ids=["tools", "text"])
@@ -242,7 +242,7 @@ def test_bad_replies_are_kept_for_a_template_whose_roles_must_alternate(config: 
         return [message["role"] for message in messages[-2:]] in (["user", "user"], ["tool", "user"])
 
     with serving(refusing(lacks_a_reply)) as server, server_engine(server.url) as engine:
-        checked = probe.check_conversation(engine, replace(config, drops_bad_replies=True), threading.Event())
+        checked = check_conversation(engine, replace(config, drops_bad_replies=True), threading.Event())
     assert not checked.drops_bad_replies
 
 

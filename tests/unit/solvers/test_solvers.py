@@ -18,7 +18,7 @@ from halo_forge.models.openai.address import parse_address
 from halo_forge.models.openai.engine import OpenAIEngine
 from halo_forge.solvers.agent.solver import AgentSolver
 from halo_forge.solvers.base import AgentSettings
-from halo_forge.solvers.exchange import Exchange
+from halo_forge.solvers.episodes.exchange import Exchange
 from halo_forge.types import Prices
 from support.asking import HASTY
 from support.loops import TOOLS

@@ -1,6 +1,5 @@
-"""The solver that lets a model work in a shell. Each episode becomes one sample, whose text is its final patch.
+"""halo-forge's own loop, which lets a model work in a shell. Each episode becomes one sample.
 
-`config` has the prompts and rules, and `mini` reads them from a file of mini-swe-agent. `replies` turns a reply into a
-step, `loop` plays one episode, and `lanes` plays several side by side on one engine, which `probe` tests first.
-`watching` looks for faults of the set-up meanwhile, and `solver` puts them together.
+`config` has the prompts and rules, and `mini` reads them from a file of mini-swe-agent. `replies` finds the commands in
+a reply, `loop` plays one episode, and `solver` puts them together with `halo_forge.solvers.episodes`.
 """

@@ -6,64 +6,31 @@ and keeps the outputs that the model has seen.
 
 from __future__ import annotations
 
-import hashlib
 import logging
 import threading
 import time
-from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager, ExitStack
+from collections.abc import Callable
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Protocol
 
 from halo_forge.episode import AgentFormat, Call, Ending, Episode, EpisodeProgress, Step
 from halo_forge.errors import JudgeError
 from halo_forge.models.base import SamplingSettings, sample_seed
-from halo_forge.models.messages import SEED_SPACE, Prompt, Reply, Request
-from halo_forge.plan import total
+from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.solvers.agent.config import AgentConfig, template_variables
-from halo_forge.solvers.agent.lanes import Ask
 from halo_forge.solvers.agent.replies import step_of
 from halo_forge.solvers.base import AgentSettings
-from halo_forge.solvers.conversation import BASH, conversation, without_echo
+from halo_forge.solvers.conversation import BASH, conversation
+from halo_forge.solvers.episodes.lanes import Ask
+from halo_forge.solvers.episodes.recording import has_filled_context, sample_of, step_seed
+from halo_forge.solvers.episodes.workspaces import Shell, Workspaces
 from halo_forge.store.steps import StepLog
-from halo_forge.types import Anomaly, Answer, CommandResult, FinishReason, Problem, Sample, SampleForm
-
-if TYPE_CHECKING:
-    from halo_forge.sandbox.workspace import Workspace
+from halo_forge.types import Answer, CommandResult, FinishReason, Problem, Sample, SampleForm
 
 _log = logging.getLogger(__name__)
 
-_CONTEXT_SLACK = 4  # engines may stop this many tokens before the end of their context
 _MESSAGE_TOKENS = 32  # the most that a chat template adds to a message
 _CAN_CONTINUE = (Ending.REFUSED, Ending.STEP_LIMIT)  # after these endings, a sample keeps what its server wants back
-
-
-class Shell(Protocol):
-    """The workspace of one episode. Its methods raise `JudgeError` if the sandbox fails."""
-
-    @property
-    def path(self) -> str:
-        """The directory in which commands start."""
-
-    @property
-    def workspace(self) -> Workspace:
-        """For a solver that needs more than commands."""
-
-    def run(self, command: str) -> CommandResult:
-        """Run a command in a new shell."""
-
-    def answer(self, submitted: str | None = None) -> Answer:
-        """The changes so far that count for the verdict, or else the patch that the agent has `submitted`."""
-
-
-class Workspaces(Protocol):
-    """Knows what an agent is told about a problem, and what it gets to work with."""
-
-    def task(self, problem: Problem) -> str:
-        """The task in words."""
-
-    def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> AbstractContextManager[Shell]:
-        """A new workspace, in which each command gets `cpu_s` seconds. A problem may insist on another `path`."""
 
 
 class _Interrupted(Exception):
@@ -262,45 +229,6 @@ class _Player:
         episode = replace(self._episode, ending=ending, keeps_echo=ending in _CAN_CONTINUE)
         sample = sample_of(self._problem, self._index, self._seed(), episode, answer)
         return replace(sample, refusal=self._refusal if ending is Ending.REFUSED else None)
-
-
-def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer: Answer) -> Sample:
-    """An episode and its answer as a sample, whose counts are the sums over the steps."""
-    ending = episode.ending
-    steps = episode.steps if episode.keeps_echo else tuple(map(without_echo, episode.steps))
-    finish = FinishReason.FILTERED if ending is Ending.FILTERED else FinishReason.STOP
-    anomalies = {Anomaly(name) for step in steps for name in step.anomalies} - {Anomaly.CONTEXT_FULL}
-    of_other_model = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
-    cached = [step.cached_tokens for step in steps if step.cached_tokens is not None]
-    counted = [step for step in steps if not step.is_withheld]
-    return Sample(
-        problem.id,
-        index,
-        answer.text,
-        answer.form,
-        FinishReason.CONTEXT if ending is Ending.CONTEXT_FULL and not steps else finish,
-        n_tokens=total(step.n_tokens for step in counted),
-        prompt_tokens=total(step.prompt_tokens for step in counted),
-        think_tokens=total(step.think_tokens for step in counted),
-        cached_tokens=sum(cached) if cached else None,  # servers leave the count out if it is 0
-        cache_write_tokens=sum(step.cache_write_tokens or 0 for step in steps) or None,
-        seed=seed,
-        model=next(of_other_model, None) or next((step.model for step in steps if step.model), None),
-        anomalies=tuple(sorted(anomalies)) or None,
-        episode=replace(episode, steps=steps, left_out=answer.left_out),
-    )
-
-
-def step_seed(episode_seed: int, number: int) -> int:
-    """The seed of an episode's request with this number, from 0."""
-    return int.from_bytes(hashlib.sha256(f"{episode_seed} {number}".encode()).digest()[:4], "big") % SEED_SPACE
-
-
-def has_filled_context(step: Step, context: int | None) -> bool:
-    """Whether a reply was cut by the end of the context, and not by the token limit."""
-    used = (step.prompt_tokens or 0) + (step.n_tokens or 0)
-    is_at_end = context is not None and used >= context - _CONTEXT_SLACK
-    return step.is_cut and (is_at_end or Anomaly.CONTEXT_FULL in step.anomalies)
 
 
 def _timed(step: Step, since: float) -> Step:

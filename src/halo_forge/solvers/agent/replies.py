@@ -5,12 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import NamedTuple
 
-from halo_forge import thinking
 from halo_forge.episode import TOOL_ARGUMENT, TOOL_NAME, AgentFormat, Call, Step
 from halo_forge.models.messages import Reply, encodable
 from halo_forge.solvers.agent.config import AgentConfig
+from halo_forge.solvers.episodes.recording import ParsedCalls, plain_step, tool_calls_of
 from halo_forge.types import FinishReason
 
 _OPENS_BLOCK = re.compile(r"```(?:bash|sh|shell)\b", re.IGNORECASE)
@@ -30,37 +29,7 @@ _UNPARSED_CALL = re.compile(
 )
 _SPECIAL_TOKEN = re.compile(r"<\|\w{1,40}\|>|</s>|<end_of_turn>")
 _INLINE_CODE = re.compile(r"(?<!`)`[^`\n]+`(?!`)")
-_END_OF_THINKING = re.compile(rf"(?:\A|\n){thinking.THINK.end}(?:\n|\Z)")
 _CUT = "Your reply reached the token limit before its command was complete."
-
-
-class _Parsed(NamedTuple):
-    """The calls of a reply. If there is an `error`, none of them is run."""
-
-    calls: tuple[Call, ...] = ()
-    error: str | None = None
-
-
-def plain_step(reply: Reply) -> Step:
-    """A reply's text, thinking, counts and echo, without its calls."""
-    thoughts, text = _split_thinking(encodable(reply.text))
-    echo = encodable(reply.echo or {})
-    # A server that has the thinking in the text, as MiniMax does, wants it back there.
-    if thoughts and reply.tool_calls:
-        echo["content"] = encodable(reply.text)
-    return Step(
-        text,
-        reasoning=encodable(reply.reasoning) or thoughts or None,
-        is_cut=reply.finish_reason is FinishReason.LENGTH,
-        n_tokens=reply.n_tokens,
-        prompt_tokens=reply.prompt_tokens,
-        cached_tokens=reply.cached_tokens,
-        cache_write_tokens=reply.cache_write_tokens,
-        think_tokens=reply.think_tokens,
-        model=reply.model,
-        anomalies=tuple(map(str, reply.anomalies or ())),
-        echo=echo or None,
-    )
 
 
 def step_of(reply: Reply, config: AgentConfig, number: int, variables: Mapping[str, object]) -> Step:
@@ -82,50 +51,34 @@ def step_of(reply: Reply, config: AgentConfig, number: int, variables: Mapping[s
     return replace(step, format_error=message, is_dropped=config.drops_bad_replies, echo=plain or None)
 
 
-def _parsed(reply: Reply, answer: str, config: AgentConfig, number: int) -> _Parsed:
+def _parsed(reply: Reply, answer: str, config: AgentConfig, number: int) -> ParsedCalls:
     """The calls of a reply. Without calls and without an error, the reply ends its episode."""
     is_text = config.format is AgentFormat.TEXT
     parsed = _in_text(answer, config) if is_text else tool_calls_of(reply, number)
     if reply.finish_reason is FinishReason.LENGTH and not (parsed.calls and is_text):
-        return _Parsed(error=_CUT)  # a parser may have completed a call that was cut
+        return ParsedCalls(error=_CUT)  # a parser may have completed a call that was cut
     if parsed.calls or parsed.error is not None:
         return parsed
     if config.submitting.needs_command:
-        return _Parsed(error="No tool call was found in the reply, and every reply needs one.")
+        return ParsedCalls(error="No tool call was found in the reply, and every reply needs one.")
     if not _SPECIAL_TOKEN.sub("", answer).strip():
-        return _Parsed(
+        return ParsedCalls(
             error="The reply has neither a command nor an answer. A command in your thinking does not count."
         )
     if _UNPARSED_CALL.search(_INLINE_CODE.sub("", answer)):  # an answer may quote such a mark
-        return _Parsed(error="The reply has a tool call in its text, where it could not be parsed.")
+        return ParsedCalls(error="The reply has a tool call in its text, where it could not be parsed.")
     if number == 0 and _OPENS_BLOCK.search(answer):  # later, such a block is more likely a part of a summary
-        return _Parsed(error="The reply has a command in a code block, and not in a tool call.")
+        return ParsedCalls(error="The reply has a command in a code block, and not in a tool call.")
     return parsed
 
 
-def tool_calls_of(reply: Reply, number: int) -> _Parsed:
-    """The tool calls of a reply, if all of them are valid."""
-    if reply.broken_call is not None:
-        return _Parsed(error=reply.broken_call)
-    calls = []
-    for position, call in enumerate(reply.tool_calls):
-        command = call.arguments.get(TOOL_ARGUMENT)
-        if call.name != TOOL_NAME:
-            return _Parsed(error=f"There is no tool {call.name[:100]!r}.")
-        if not isinstance(command, str):
-            return _Parsed(error=f"The tool call has no text as its argument '{TOOL_ARGUMENT}'.")
-        call_id = call.id or f"c{number:05}{position:03}"  # Mistral's templates insist on nine letters or digits
-        calls.append(Call(encodable(call_id), encodable(command), echo=encodable(call.echo)))
-    return _Parsed(tuple(calls))
-
-
-def _in_text(text: str, config: AgentConfig) -> _Parsed:
+def _in_text(text: str, config: AgentConfig) -> ParsedCalls:
     searched = _without_fences_in_here_documents(text) if config.knows_here_documents else text
     spans = (match.span(match.re.groups) for match in re.finditer(config.command_pattern, searched, re.DOTALL))
     calls = tuple(Call("", text[start:end].strip()) for start, end in spans)
     if len(calls) == 1 or not (calls or config.submitting.needs_command or _OPENS_BLOCK.search(text)):
-        return _Parsed(calls)
-    return _Parsed(calls, f"Expected exactly 1 action, found {len(calls)}.")
+        return ParsedCalls(calls)
+    return ParsedCalls(calls, f"Expected exactly 1 action, found {len(calls)}.")
 
 
 def _without_fences_in_here_documents(text: str) -> str:
@@ -141,12 +94,3 @@ def _without_fences_in_here_documents(text: str) -> str:
         elif (found := _HERE_DOCUMENT.search(line)) and last_numbers.get(found["end"], 0) > number:
             end = found["end"]
     return "\n".join(lines)
-
-
-def _split_thinking(text: str) -> tuple[str, str]:
-    """A reply's thinking, without its tags, and its answer. A command in the thinking is never run."""
-    if (marks := thinking.marks_of(text)) is not None:
-        thoughts, _, answer = text.partition(marks.end)
-        return thoughts.partition(marks.start)[2].strip(), answer.lstrip("\n")
-    end = _END_OF_THINKING.search(text)  # the chat template has opened the thinking
-    return ("", text) if end is None else (text[: end.start()].strip(), text[end.end() :].lstrip("\n"))

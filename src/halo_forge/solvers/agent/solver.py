@@ -3,21 +3,26 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
-from halo_forge.episode import AgentFormat
-from halo_forge.errors import ModelError
+from halo_forge.episode import AgentFormat, Call, Step
 from halo_forge.models.base import Engine, Sampler, SamplingSettings, capabilities
 from halo_forge.models.messages import Reply
-from halo_forge.solvers.agent import probe
-from halo_forge.solvers.agent.config import AgentConfig
-from halo_forge.solvers.agent.lanes import Lanes
-from halo_forge.solvers.agent.loop import Agent, Workspaces
-from halo_forge.solvers.agent.watching import CacheWatch
+from halo_forge.solvers.agent.config import AgentConfig, template_variables
+from halo_forge.solvers.agent.loop import Agent
+from halo_forge.solvers.agent.replies import step_of
 from halo_forge.solvers.base import AgentSettings, Session
+from halo_forge.solvers.episodes import probe
+from halo_forge.solvers.episodes.lanes import Lanes
+from halo_forge.solvers.episodes.watching import watching_cache
+from halo_forge.solvers.episodes.workspaces import Workspaces
 from halo_forge.store.steps import StepLog
+from halo_forge.types import FinishReason
+
+_log = logging.getLogger(__name__)
 
 _MAX_LANES = 32  # unless --concurrency says more; each has a workspace
 _COMMANDS_PER_WORKER = 2  # a command may wait instead of computing
@@ -37,7 +42,7 @@ class AgentSolver:
         )
 
     def check(self, model: Engine | Sampler, workspaces: Callable[[], Workspaces]) -> list[str]:
-        engine = conversing(model)
+        engine = probe.as_engine(model)
         workspaces()
         if self._has_tools:
             probe.tool_advice(engine)
@@ -46,18 +51,18 @@ class AgentSolver:
 
     @contextlib.contextmanager
     def open(self, model: Engine | Sampler, session: Session) -> Iterator[Sampler]:
-        engine = conversing(model)
+        engine = probe.as_engine(model)
         workspaces = session.workspaces()
         config = self.config
         if self._has_tools or engine.info.engine != "function":  # a function refuses nothing, and may count its calls
-            config = probe.check_conversation(engine, config, session.cancel)
+            config = check_conversation(engine, config, session.cancel)
         context = probe.check_context(engine, session.cancel)
 
         lanes = capabilities(engine).lanes
         if session.concurrency is None:
             lanes = min(lanes, _MAX_LANES)
         busy = threading.Semaphore(_COMMANDS_PER_WORKER * session.workers)
-        on_reply = watching_cache(engine, session)
+        on_reply = watching_cache(engine, session.on_step, has_prices=session.has_prices)
         store = session.store
         is_new_run = not (store.judged_keys or store.waiting_keys)
         with contextlib.closing(StepLog(store.files.steps, store.has_answer)) as log:
@@ -69,14 +74,30 @@ class AgentSolver:
         return self.config.format is AgentFormat.TOOLS
 
 
-def watching_cache(engine: Engine, session: Session) -> Callable[[Reply], None]:
-    """`Session.on_step`, with a warning if tokens cost money and none come from a cache."""
-    is_paid = session.has_prices or capabilities(engine).is_hosted
-    return CacheWatch(session.on_step) if is_paid else session.on_step
+def check_conversation(engine: Engine, config: AgentConfig, cancel: threading.Event) -> AgentConfig:
+    """Play a small conversation: a call, its result, a format error, and another turn. No command is run.
 
+    Returns:
+        `config`, or a variant of it that keeps bad replies if the engine needs turns that alternate.
 
-def conversing(model: Engine | Sampler) -> Engine:
-    """The model as an engine. Raises `ModelError` if it takes no conversations."""
-    if isinstance(model, Sampler):
-        raise ModelError(f"engine {model.info.engine} answers problems, not conversations; it can't be an agent")
-    return model
+    Raises:
+        ModelError: the engine makes no tool call, or refuses the conversation. That would happen in the episodes too,
+            and count as the model's failure.
+    """
+    if config.format is AgentFormat.TOOLS:
+        question, first = probe.first_tool_call(engine, probe.tool_advice(engine), cancel)
+        reply = probe.next_reply(engine, config.format, question, [first], cancel)
+        second = probe.accepted(reply, engine, "a tool call and its result")
+    else:  # nothing but text goes back, so the model's own replies are not needed
+        question = probe.QUESTIONS[0]
+        first = Step("I list the files.", (Call("", "ls", probe.OUTPUT),))
+        second = Reply("", 0, "")
+    cut_off = replace(second, finish_reason=FinishReason.LENGTH)  # a format error, with the model's own thinking
+    mistake = step_of(cut_off, config, 1, template_variables(question))
+    reply = probe.next_reply(engine, config.format, question, [first, mistake], cancel)
+    if reply.refusal is not None and mistake.is_dropped:
+        _log.warning("%s needs a reply before each message, so replies with a format error are kept", engine.info.name)
+        config = replace(config, drops_bad_replies=False)
+        reply = probe.next_reply(engine, config.format, question, [first, replace(mistake, is_dropped=False)], cancel)
+    probe.accepted(reply, engine, "a format error")
+    return config

@@ -11,7 +11,7 @@ from halo_forge.episode import Ending
 from halo_forge.errors import ToolchainError, did_you_mean
 from halo_forge.models.messages import Prompt, Reply, Tool, ToolCall
 from halo_forge.models.wire.served.base import Incoming
-from halo_forge.solvers.agent.loop import Workspaces
+from halo_forge.solvers.episodes.workspaces import Workspaces
 from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN
 from halo_forge.solvers.program.definition import Keys
 from halo_forge.solvers.program.launch import VARIABLES, Launcher, shortened

@@ -17,7 +17,7 @@ from halo_forge.episode import Ending, Step
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.models.messages import Message, Prompt, Reply, ToolCall
 from halo_forge.models.wire.served.base import ContextFull, Fault, Incoming, joined
-from halo_forge.solvers.agent.loop import has_filled_context
+from halo_forge.solvers.episodes.recording import has_filled_context
 from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN, Outcome
 from halo_forge.solvers.program.definition import Keys
 from halo_forge.solvers.program.transcript import Transcript, Turn

@@ -13,11 +13,12 @@ from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.models.base import Engine, Sampler, SamplingSettings, capabilities, sample_seed
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.wire.served.base import Incoming
-from halo_forge.solvers.agent import probe
-from halo_forge.solvers.agent.lanes import Ask, Lanes
-from halo_forge.solvers.agent.loop import Workspaces, sample_of, step_seed
-from halo_forge.solvers.agent.solver import conversing, watching_cache
 from halo_forge.solvers.base import AgentSettings, Session
+from halo_forge.solvers.episodes import probe
+from halo_forge.solvers.episodes.lanes import Ask, Lanes
+from halo_forge.solvers.episodes.recording import sample_of, step_seed
+from halo_forge.solvers.episodes.watching import watching_cache
+from halo_forge.solvers.episodes.workspaces import Workspaces
 from halo_forge.solvers.program.check import WORKSPACE, check_program, context_warning
 from halo_forge.solvers.program.definition import Program
 from halo_forge.solvers.program.installation import Installation
@@ -51,7 +52,7 @@ class ProgramSolver:
         return replace(settings, needs_chat="--agent-program", reuses_prompts=True, offers_tools=has_tools)
 
     def check(self, model: Engine | Sampler, workspaces: Callable[[], Workspaces]) -> list[str]:
-        engine = conversing(model)
+        engine = probe.as_engine(model)
         launcher = Launcher(self.program, self.installation, probe.stated_context(engine))
         first = self._first_request(launcher, engine, workspaces())
         warning = context_warning(self.program.name, first, launcher.context)
@@ -59,7 +60,7 @@ class ProgramSolver:
 
     @contextlib.contextmanager
     def open(self, model: Engine | Sampler, session: Session) -> Iterator[Sampler]:
-        engine = conversing(model)
+        engine = probe.as_engine(model)
         workspaces = session.workspaces()
         launcher = Launcher(self.program, self.installation, probe.check_context(engine, session.cancel))
         first = self._first_request(launcher, engine, workspaces)
@@ -77,12 +78,11 @@ class ProgramSolver:
         side_offset = lanes if 2 * lanes <= slots else 0
         store = session.store
         is_new_run = not (store.judged_keys or store.waiting_keys)
+        on_reply = watching_cache(engine, session.on_step, has_prices=session.has_prices)
         # Steps are stored only for those who watch. A program can't be resumed, so an unfinished episode starts again.
         with contextlib.closing(StepLog(store.files.steps, lambda key: True)) as log:
             player = _Player(launcher, rules, engine.settings, workspaces, log, side_offset, session.on_episode)
-            yield Lanes(
-                engine, player.play, lanes, watching_cache(engine, session), is_new_run=is_new_run, stop=player.stop
-            )
+            yield Lanes(engine, player.play, lanes, on_reply, is_new_run=is_new_run, stop=player.stop)
 
     def _first_request(self, launcher: Launcher, engine: Engine, workspaces: Workspaces) -> Incoming:
         if self.program.keys.shell_tool is not None:

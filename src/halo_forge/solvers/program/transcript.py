@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from halo_forge.episode import AgentFormat, Aside, Call, Episode, Step
 from halo_forge.models.messages import Message, Reply, Tool, ToolCall, encodable
 from halo_forge.models.wire.served.base import Incoming
-from halo_forge.solvers.agent.replies import plain_step
+from halo_forge.solvers.episodes.recording import plain_step
 from halo_forge.solvers.program.definition import Keys
 from halo_forge.types import FinishReason
 

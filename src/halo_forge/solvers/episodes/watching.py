@@ -6,6 +6,7 @@ import logging
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 from halo_forge.errors import ModelError
+from halo_forge.models.base import Engine, capabilities
 from halo_forge.models.messages import Reply
 from halo_forge.types import Sample, SampleKey
 
@@ -37,6 +38,12 @@ def unless_all_refused(samples: Iterable[Sample], first: Collection[SampleKey]) 
                     f"each of the first {len(first)} episodes was refused ({sample.refusal}); fix the server or the "
                     "chat template, and run the same command again"
                 )
+
+
+def watching_cache(engine: Engine, on_reply: Callable[[Reply], None], *, has_prices: bool) -> Callable[[Reply], None]:
+    """`on_reply`, with a warning if tokens cost money and none come from a cache."""
+    is_paid = has_prices or capabilities(engine).is_hosted
+    return CacheWatch(on_reply) if is_paid else on_reply
 
 
 class CacheWatch:

@@ -6,27 +6,33 @@ import logging
 import threading
 from dataclasses import replace
 
-from halo_forge.episode import AgentFormat, Call, Episode, Step
+from halo_forge.episode import AgentFormat, Episode, Step
 from halo_forge.errors import Cancelled, ModelError, NoToolCalls, quote
-from halo_forge.models.base import Engine, capabilities
+from halo_forge.models.base import Engine, Sampler, capabilities
 from halo_forge.models.messages import Message, Prompt, Reply, Request
-from halo_forge.solvers.agent.config import AgentConfig, own_config, template_variables
-from halo_forge.solvers.agent.replies import step_of, tool_calls_of
 from halo_forge.solvers.conversation import BASH, conversation
-from halo_forge.types import FinishReason, SamplingOverrides
+from halo_forge.solvers.episodes.recording import plain_step, tool_calls_of
+from halo_forge.types import SamplingOverrides
 
 _log = logging.getLogger(__name__)
 
 _ENOUGH_CONTEXT = 32_000
 _REFUSAL_ADVICE = "fix its server or its chat template, or try the other --agent-format"
-_OUTPUT = "exit status 0\nREADME.md"
+OUTPUT = "exit status 0\nREADME.md"
 # Several, because a weak model may miss one, and differently worded, because it may be greedy.
-_QUESTIONS = (
+QUESTIONS = (
     "Call the tool bash with the command `ls`.",
     "Which files are in the current directory? Use the tool bash to find out.",
     "Run `echo hello` with the tool bash.",
     "Use the tool bash to print the working directory.",
 )
+
+
+def as_engine(model: Engine | Sampler) -> Engine:
+    """The model as an engine. Raises `ModelError` if it takes no conversations."""
+    if isinstance(model, Sampler):
+        raise ModelError(f"engine {model.info.engine} answers problems, not conversations; it can't be an agent")
+    return model
 
 
 def tool_advice(engine: Engine, *, has_text_format: bool = True) -> str:
@@ -39,11 +45,10 @@ def tool_advice(engine: Engine, *, has_text_format: bool = True) -> str:
 
 
 def check_tool_calls(engine: Engine, cancel: threading.Event) -> None:
-    """Like `check_conversation`, for an agent program: only a call and its result are tried."""
-    config = own_config(AgentFormat.TOOLS)
-    question, first = _first_tool_call(engine, config, tool_advice(engine, has_text_format=False), cancel)
-    reply = _continue(engine, config, question, [first], cancel)
-    _taken(reply, engine, "a tool call and its result", "fix its server or its chat template")
+    """Raise `ModelError` unless the engine makes a tool call and accepts its result. For an agent program."""
+    question, first = first_tool_call(engine, tool_advice(engine, has_text_format=False), cancel)
+    reply = next_reply(engine, AgentFormat.TOOLS, question, [first], cancel)
+    accepted(reply, engine, "a tool call and its result", "fix its server or its chat template")
 
 
 def needs_alternating_turns(engine: Engine, cancel: threading.Event) -> bool:
@@ -53,37 +58,9 @@ def needs_alternating_turns(engine: Engine, cancel: threading.Event) -> bool:
     return _ask(engine, prompt, cancel).refusal is not None
 
 
-def check_conversation(engine: Engine, config: AgentConfig, cancel: threading.Event) -> AgentConfig:
-    """Play a small conversation: a call, its result, a format error, and another turn. No command is run.
-
-    Returns:
-        `config`, or a variant of it that keeps bad replies if the engine needs turns that alternate.
-
-    Raises:
-        ModelError: the engine makes no tool call, or refuses the conversation. That would happen in the episodes too,
-            and count as the model's failure.
-    """
-    if config.format is AgentFormat.TOOLS:
-        question, first = _first_tool_call(engine, config, tool_advice(engine), cancel)
-        second = _taken(_continue(engine, config, question, [first], cancel), engine, "a tool call and its result")
-    else:  # nothing but text goes back, so the model's own replies are not needed
-        question = _QUESTIONS[0]
-        first = Step("I list the files.", (Call("", "ls", _OUTPUT),))
-        second = Reply("", 0, "")
-    cut_off = replace(second, finish_reason=FinishReason.LENGTH)  # a format error, with the model's own thinking
-    mistake = step_of(cut_off, config, 1, template_variables(question))
-    reply = _continue(engine, config, question, [first, mistake], cancel)
-    if reply.refusal is not None and mistake.is_dropped:
-        _log.warning("%s needs a reply before each message, so replies with a format error are kept", engine.info.name)
-        config = replace(config, drops_bad_replies=False)
-        reply = _continue(engine, config, question, [first, replace(mistake, is_dropped=False)], cancel)
-    _taken(reply, engine, "a format error")
-    return config
-
-
-def _first_tool_call(engine: Engine, config: AgentConfig, advice: str, cancel: threading.Event) -> tuple[str, Step]:
+def first_tool_call(engine: Engine, advice: str, cancel: threading.Event) -> tuple[str, Step]:
     """Ask for a tool call until the engine returns a valid one. Returns the question, and the step with a result."""
-    for number, question in enumerate(_QUESTIONS):
+    for number, question in enumerate(QUESTIONS):
         prompt = Prompt("a test of tool calls", (Message("user", question),), tools=(BASH,), seed=number)
         try:
             reply = _ask(engine, prompt, cancel)
@@ -91,19 +68,19 @@ def _first_tool_call(engine: Engine, config: AgentConfig, advice: str, cancel: t
             raise ModelError(f"{refusal}; {advice}") from refusal
         calls, error = tool_calls_of(reply, number)
         if calls:
-            step = step_of(replace(reply, finish_reason=FinishReason.STOP), config, 0, template_variables(question))
-            return question, replace(step, calls=tuple(replace(call, output=_OUTPUT) for call in step.calls))
+            return question, replace(plain_step(reply), calls=tuple(replace(call, output=OUTPUT) for call in calls))
     seen = reply.error or reply.refusal or error or f"its last reply was {quote(' '.join(reply.text.split()))}"
-    raise ModelError(f"{engine.info.name} made no valid tool call in {len(_QUESTIONS)} tries ({seen}); {advice}")
+    raise ModelError(f"{engine.info.name} made no valid tool call in {len(QUESTIONS)} tries ({seen}); {advice}")
 
 
-def _continue(engine: Engine, config: AgentConfig, question: str, steps: list[Step], cancel: threading.Event) -> Reply:
-    _, *messages = conversation(Episode(config.format, "", question, tuple(steps)), with_echo=True)
-    tools = (BASH,) if config.format is AgentFormat.TOOLS else ()
+def next_reply(engine: Engine, form: AgentFormat, question: str, steps: list[Step], cancel: threading.Event) -> Reply:
+    """The reply to the conversation that has these steps."""
+    _, *messages = conversation(Episode(form, "", question, tuple(steps)), with_echo=True)
+    tools = (BASH,) if form is AgentFormat.TOOLS else ()
     return _ask(engine, Prompt("a test of a conversation", tuple(messages), tools=tools, in_conversation=True), cancel)
 
 
-def _taken(reply: Reply, engine: Engine, what: str, advice: str = _REFUSAL_ADVICE) -> Reply:
+def accepted(reply: Reply, engine: Engine, what: str, advice: str = _REFUSAL_ADVICE) -> Reply:
     """The reply, unless it is a refusal or an error."""
     if reply.refusal is not None:
         raise ModelError(f"{engine.info.name} refuses a conversation with {what} ({reply.refusal}); {advice}")

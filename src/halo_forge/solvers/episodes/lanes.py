@@ -16,8 +16,8 @@ from functools import partial
 
 from halo_forge.models.base import Engine, GenerationRequest, ModelInfo
 from halo_forge.models.messages import Reply, Request
-from halo_forge.solvers.agent.watching import FIRST_EPISODES, unless_all_refused
-from halo_forge.solvers.exchange import POLL_S, Exchange
+from halo_forge.solvers.episodes.exchange import POLL_S, Exchange
+from halo_forge.solvers.episodes.watching import FIRST_EPISODES, unless_all_refused
 from halo_forge.types import Problem, Sample
 
 Ask = Callable[[Request], Reply]

@@ -1,0 +1,111 @@
+"""Records what a model did: a reply as a step, and an episode as a sample. Nothing is asked or run here."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from dataclasses import replace
+from typing import NamedTuple
+
+from halo_forge import thinking
+from halo_forge.episode import TOOL_ARGUMENT, TOOL_NAME, Call, Ending, Episode, Step
+from halo_forge.models.messages import SEED_SPACE, Reply, encodable
+from halo_forge.plan import total
+from halo_forge.solvers.conversation import without_echo
+from halo_forge.types import Anomaly, Answer, FinishReason, Problem, Sample
+
+_CONTEXT_SLACK = 4  # engines may stop this many tokens before the end of their context
+_END_OF_THINKING = re.compile(rf"(?:\A|\n){thinking.THINK.end}(?:\n|\Z)")
+
+
+class ParsedCalls(NamedTuple):
+    """The calls of a reply. If there is an `error`, none of them is run."""
+
+    calls: tuple[Call, ...] = ()
+    error: str | None = None
+
+
+def plain_step(reply: Reply) -> Step:
+    """A reply's text, thinking, counts and echo, without its calls."""
+    thoughts, text = _split_thinking(encodable(reply.text))
+    echo = encodable(reply.echo or {})
+    # A server that has the thinking in the text, as MiniMax does, wants it back there.
+    if thoughts and reply.tool_calls:
+        echo["content"] = encodable(reply.text)
+    return Step(
+        text,
+        reasoning=encodable(reply.reasoning) or thoughts or None,
+        is_cut=reply.finish_reason is FinishReason.LENGTH,
+        n_tokens=reply.n_tokens,
+        prompt_tokens=reply.prompt_tokens,
+        cached_tokens=reply.cached_tokens,
+        cache_write_tokens=reply.cache_write_tokens,
+        think_tokens=reply.think_tokens,
+        model=reply.model,
+        anomalies=tuple(map(str, reply.anomalies or ())),
+        echo=echo or None,
+    )
+
+
+def _split_thinking(text: str) -> tuple[str, str]:
+    """A reply's thinking, without its tags, and its answer. A command in the thinking is never run."""
+    if (marks := thinking.marks_of(text)) is not None:
+        thoughts, _, answer = text.partition(marks.end)
+        return thoughts.partition(marks.start)[2].strip(), answer.lstrip("\n")
+    end = _END_OF_THINKING.search(text)  # the chat template has opened the thinking
+    return ("", text) if end is None else (text[: end.start()].strip(), text[end.end() :].lstrip("\n"))
+
+
+def tool_calls_of(reply: Reply, number: int) -> ParsedCalls:
+    """The tool calls of a reply, if all of them are valid."""
+    if reply.broken_call is not None:
+        return ParsedCalls(error=reply.broken_call)
+    calls = []
+    for position, call in enumerate(reply.tool_calls):
+        command = call.arguments.get(TOOL_ARGUMENT)
+        if call.name != TOOL_NAME:
+            return ParsedCalls(error=f"There is no tool {call.name[:100]!r}.")
+        if not isinstance(command, str):
+            return ParsedCalls(error=f"The tool call has no text as its argument '{TOOL_ARGUMENT}'.")
+        call_id = call.id or f"c{number:05}{position:03}"  # Mistral's templates insist on nine letters or digits
+        calls.append(Call(encodable(call_id), encodable(command), echo=encodable(call.echo)))
+    return ParsedCalls(tuple(calls))
+
+
+def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer: Answer) -> Sample:
+    """An episode and its answer as a sample, whose counts are the sums over the steps."""
+    ending = episode.ending
+    steps = episode.steps if episode.keeps_echo else tuple(map(without_echo, episode.steps))
+    finish = FinishReason.FILTERED if ending is Ending.FILTERED else FinishReason.STOP
+    anomalies = {Anomaly(name) for step in steps for name in step.anomalies} - {Anomaly.CONTEXT_FULL}
+    of_other_model = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
+    cached = [step.cached_tokens for step in steps if step.cached_tokens is not None]
+    counted = [step for step in steps if not step.is_withheld]
+    return Sample(
+        problem.id,
+        index,
+        answer.text,
+        answer.form,
+        FinishReason.CONTEXT if ending is Ending.CONTEXT_FULL and not steps else finish,
+        n_tokens=total(step.n_tokens for step in counted),
+        prompt_tokens=total(step.prompt_tokens for step in counted),
+        think_tokens=total(step.think_tokens for step in counted),
+        cached_tokens=sum(cached) if cached else None,  # servers leave the count out if it is 0
+        cache_write_tokens=sum(step.cache_write_tokens or 0 for step in steps) or None,
+        seed=seed,
+        model=next(of_other_model, None) or next((step.model for step in steps if step.model), None),
+        anomalies=tuple(sorted(anomalies)) or None,
+        episode=replace(episode, steps=steps, left_out=answer.left_out),
+    )
+
+
+def step_seed(episode_seed: int, number: int) -> int:
+    """The seed of an episode's request with this number, from 0."""
+    return int.from_bytes(hashlib.sha256(f"{episode_seed} {number}".encode()).digest()[:4], "big") % SEED_SPACE
+
+
+def has_filled_context(step: Step, context: int | None) -> bool:
+    """Whether a reply was cut by the end of the context, and not by the token limit."""
+    used = (step.prompt_tokens or 0) + (step.n_tokens or 0)
+    is_at_end = context is not None and used >= context - _CONTEXT_SLACK
+    return step.is_cut and (is_at_end or Anomaly.CONTEXT_FULL in step.anomalies)

@@ -1,0 +1,40 @@
+"""The interface through which an episode gets its task and its shell. `halo_forge.tasks.shell` implements it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import AbstractContextManager
+from typing import TYPE_CHECKING, Protocol
+
+from halo_forge.types import Answer, CommandResult, Problem
+
+if TYPE_CHECKING:
+    from halo_forge.sandbox.workspace import Workspace
+
+
+class Shell(Protocol):
+    """The workspace of one episode. Its methods raise `JudgeError` if the sandbox fails."""
+
+    @property
+    def path(self) -> str:
+        """The directory in which commands start."""
+
+    @property
+    def workspace(self) -> Workspace:
+        """For a solver that needs more than commands."""
+
+    def run(self, command: str) -> CommandResult:
+        """Run a command in a new shell."""
+
+    def answer(self, submitted: str | None = None) -> Answer:
+        """The changes so far that count for the verdict, or else the patch that the agent has `submitted`."""
+
+
+class Workspaces(Protocol):
+    """Knows what an agent is told about a problem, and what it gets to work with."""
+
+    def task(self, problem: Problem) -> str:
+        """The task in words."""
+
+    def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> AbstractContextManager[Shell]:
+        """A new workspace, in which each command gets `cpu_s` seconds. A problem may insist on another `path`."""
