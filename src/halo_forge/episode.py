@@ -11,6 +11,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
+from halo_forge.usage import HasUsage
+
 TOOL_NAME, TOOL_ARGUMENT = "bash", "command"
 TOOL_DESCRIPTION = "Execute a bash command"
 TOOL_PARAMETERS = {
@@ -94,7 +96,7 @@ class Call:
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class Step(HasUsage):
     """One reply of the model, and the results of its commands.
 
     Attributes:

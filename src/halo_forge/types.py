@@ -21,6 +21,7 @@ from typing import Any
 from halo_forge.episode import Episode
 from halo_forge.languages import Language as Language  # re-exported, because other modules import it from here
 from halo_forge.project import Blank, Instance, Project, RepositoryFunction
+from halo_forge.usage import HasUsage, Usage
 from halo_forge.work import Work
 
 UNCATEGORIZED = "uncategorized"  # shown as the category of problems that have none
@@ -463,7 +464,7 @@ def _unless(default: object, **values: object) -> JSONObject:
 
 
 @dataclass(frozen=True, slots=True)
-class Sample:
+class Sample(HasUsage):
     """One answer of a model to one problem.
 
     Attributes:
@@ -737,20 +738,14 @@ class Prices:
     cached: float | None = None
     cache_write: float | None = None
 
-    def cost(
-        self,
-        prompt_tokens: int | None,
-        n_tokens: int | None,
-        cached_tokens: int | None = None,
-        cache_write_tokens: int | None = None,
-    ) -> float | None:
+    def cost(self, usage: Usage) -> float | None:
         """US dollars for some tokens; ``None`` if the prompt or the generated tokens were not counted."""
-        if prompt_tokens is None or n_tokens is None:
+        if usage.prompt is None or usage.completion is None:
             return None
-        discount = 0.0 if self.cached is None else (cached_tokens or 0) * (self.prompt - self.cached)
+        discount = 0.0 if self.cached is None else (usage.cached or 0) * (self.prompt - self.cached)
         write_price = 1.25 * self.prompt if self.cache_write is None else self.cache_write
-        surcharge = (cache_write_tokens or 0) * (write_price - self.prompt)
-        return (prompt_tokens * self.prompt - discount + surcharge + n_tokens * self.completion) / 1_000_000
+        surcharge = (usage.cache_write or 0) * (write_price - self.prompt)
+        return (usage.prompt * self.prompt - discount + surcharge + usage.completion * self.completion) / 1_000_000
 
 
 JSONObject = dict[str, Any]

@@ -14,6 +14,7 @@ from typing import Any, Literal
 
 from halo_forge import former
 from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, SamplingOverrides
+from halo_forge.usage import HasUsage
 
 SEED_SPACE = 2**31  # within the range of seeds that every engine accepts
 Role = Literal["system", "user", "assistant", "tool"]
@@ -187,7 +188,7 @@ def ready_request(requests: Iterator[Request]) -> Request | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Reply:
+class Reply(HasUsage):
     """One answer of a model. Fields that are not described here are those of `halo_forge.types.Sample`.
 
     Attributes:

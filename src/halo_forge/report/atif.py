@@ -70,8 +70,7 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
             total_prompt_tokens=sample.prompt_tokens,
             total_completion_tokens=sample.n_tokens,
             total_cached_tokens=sample.cached_tokens,
-            total_cost_usd=prices
-            and prices.cost(sample.prompt_tokens, sample.n_tokens, sample.cached_tokens, sample.cache_write_tokens),
+            total_cost_usd=prices and prices.cost(sample.usage),
             total_steps=len(steps),
         ),
         "extra": {
@@ -103,7 +102,7 @@ def _agent_step(step: Step, number: int, prices: Prices | None) -> JSONObject:
         prompt_tokens=step.prompt_tokens,
         completion_tokens=step.n_tokens,
         cached_tokens=step.cached_tokens,
-        cost_usd=prices and prices.cost(step.prompt_tokens, step.n_tokens, step.cached_tokens, step.cache_write_tokens),
+        cost_usd=prices and prices.cost(step.usage),
     )
     return _known(
         source="agent",

@@ -37,6 +37,7 @@ from halo_forge.types import (
     Problem,
     Verdict,
 )
+from halo_forge.usage import NO_TOKENS, Usage
 
 
 @dataclass(slots=True)
@@ -67,11 +68,7 @@ class Totals:
     """Running counts for all samples together."""
 
     outcomes: Counter[Outcome] = field(default_factory=Counter)
-    prompt_tokens: int | None = 0
-    completion_tokens: int | None = 0
-    think_tokens: int | None = 0
-    cached_tokens: int | None = None
-    cache_write_tokens: int = 0
+    usage: Usage = NO_TOKENS
     truncated: int = 0
     judge_revisions: set[int] = field(default_factory=set)
 
@@ -80,24 +77,19 @@ class Totals:
         self.outcomes[judged.verdict.outcome] += 1
         if judged.verdict.outcome is not Outcome.JUDGE_ERROR:
             self.judge_revisions.add(judged.judge_revision)
-        self.prompt_tokens = _plus(self.prompt_tokens, sample.prompt_tokens)
-        self.completion_tokens = _plus(self.completion_tokens, sample.n_tokens)
-        self.think_tokens = _plus(self.think_tokens, sample.think_tokens)
-        if sample.cached_tokens is not None:  # servers leave the count out if it is 0
-            self.cached_tokens = (self.cached_tokens or 0) + sample.cached_tokens
-        self.cache_write_tokens += sample.cache_write_tokens or 0
+        self.usage += sample.usage
         self.truncated += sample.finish_reason is FinishReason.LENGTH
 
     def tokens(self, generation_s: float | None, thinking_cut: int) -> TokenCount:
-        completion = self.completion_tokens
+        usage, completion = self.usage, self.usage.completion
         return TokenCount(
-            prompt=self.prompt_tokens,
-            cached=self.cached_tokens,
-            cache_write=self.cache_write_tokens or None,
+            prompt=usage.prompt,
+            cached=usage.cached,
+            cache_write=usage.cache_write or None,
             completion=completion,
             truncated=self.truncated,
             per_second=None if completion is None or not generation_s else completion / generation_s,
-            thinking=self.think_tokens,
+            thinking=usage.thinking,
             thinking_cut=thinking_cut,
         )
 
@@ -180,7 +172,7 @@ class Summary:
             agent=self._episodes.count(),
             swe_bench=_official_rate([tallies[name] for name in instances]),
             tokens=tokens,
-            cost=None if prices is None else cost_of(tokens, solved, prices),
+            cost=None if prices is None else cost_of(totals.usage, solved, prices),
             hardware=summarize_hardware(measured, spans, tokens=tokens.completion, solved=solved, notes=notes),
             intervals=Intervals(
                 pass_rate=pass_rate.bounds,
@@ -292,21 +284,16 @@ def _by_category(scored: Sequence[tuple[ProblemFacts, _Tally]]) -> dict[str, Cat
     }
 
 
-def _plus(total: int | None, more: int | None) -> int | None:
-    """The sum of both; ``None`` if either is unknown."""
-    return None if total is None or more is None else total + more
-
-
-def cost_of(tokens: TokenCount, solved: int, prices: Prices) -> Cost:
+def cost_of(usage: Usage, solved: int, prices: Prices) -> Cost:
     """Cost of all samples. A total is ``None`` if a token count is missing, even if that kind of token costs 0."""
-    total = prices.cost(tokens.prompt, tokens.completion, tokens.cached, tokens.cache_write)
+    total = prices.cost(usage)
     return Cost(
         price_in=prices.prompt,
         price_out=prices.completion,
         price_cached=prices.cached,
         price_cache_write=prices.cache_write,
-        prompt_tokens=tokens.prompt,
-        completion_tokens=tokens.completion,
+        prompt_tokens=usage.prompt,
+        completion_tokens=usage.completion,
         total=total,
         per_solved=total / solved if total is not None and solved else None,
     )

@@ -19,7 +19,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.result import LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
 from halo_forge.results.caveats import caveats_of_tries
 from halo_forge.results.revisions import MIXED_REVISIONS
-from halo_forge.results.summary import Totals, cost_of
+from halo_forge.results.summary import Totals
 from halo_forge.results.symptoms import Symptoms
 from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
 from halo_forge.store.tries import read_tries
@@ -124,16 +124,16 @@ class _Round:
         self.passed[one.sample.problem_id] += one.verdict.passed
 
     def summary(self, wanted: int, prices: Prices | None) -> LaterTry:
-        outcomes, tokens = self.totals.outcomes, self.totals.tokens(None, 0)
+        outcomes, usage = self.totals.outcomes, self.totals.usage
         return LaterTry(
             samples=self.judged.total(),
             passed=self.passed.total(),
             unscored=outcomes[Outcome.JUDGE_ERROR],
             missing=max(0, wanted - outcomes.total()),  # a running run may be ahead of the counts of its first try
             outcomes={outcome.value: outcomes[outcome] for outcome in Outcome if outcomes[outcome]},
-            prompt_tokens=tokens.prompt,
-            completion_tokens=tokens.completion,
-            cost=None if prices is None else cost_of(tokens, 0, prices).total,
+            prompt_tokens=usage.prompt,
+            completion_tokens=usage.completion,
+            cost=None if prices is None else prices.cost(usage),
         )
 
 

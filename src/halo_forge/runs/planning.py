@@ -24,6 +24,7 @@ from halo_forge.store.resume import StoredProgress
 from halo_forge.store.tries import read_tries
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Problem
+from halo_forge.usage import Usage
 from halo_forge.verifiers import feedback
 
 _BYTES_PER_TOKEN = 3  # of code; prose has more
@@ -131,7 +132,7 @@ class Workload:
 
     def _cost(self, prompt_tokens: int | None, completion_tokens: int | None, samples: int) -> float | None:
         prices, agent = self.spec.prices, self.agent
-        bounds = [None if prices is None else prices.cost(prompt_tokens, completion_tokens)]
+        bounds = [None if prices is None else prices.cost(Usage(prompt_tokens, completion_tokens))]
         if agent is not None and agent.max_cost is not None:
             bounds.append(samples * agent.max_cost)
         return min((bound for bound in bounds if bound is not None), default=None)

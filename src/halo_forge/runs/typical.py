@@ -12,6 +12,7 @@ from halo_forge.plan import RunPlan, Typical
 from halo_forge.runs.planning import Workload, estimated_tokens
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Problem
+from halo_forge.usage import Usage
 
 _REPLY_TOKENS = 275
 _ADDED_TOKENS = 760  # what a reply and the output of its commands add to the conversation
@@ -28,7 +29,7 @@ def with_typical(plan: RunPlan, workload: Workload) -> RunPlan:
     prompt_tokens = round(repeats * sum(prompt for prompt, _ in episodes))
     completion_tokens = round(repeats * sum(completion for _, completion in episodes))
     prices = workload.spec.prices
-    cost = None if prices is None else prices.cost(prompt_tokens, completion_tokens)
+    cost = None if prices is None else prices.cost(Usage(prompt_tokens, completion_tokens))
     if cost is not None and plan.cost is not None:
         cost = min(cost, plan.cost)  # a cost limit may end episodes earlier
     return replace(plan, typical=Typical(prompt_tokens, completion_tokens, cost))

@@ -16,6 +16,7 @@ from halo_forge.solvers.conversation import conversation
 from halo_forge.store import GeneratedSample, Times
 from halo_forge.store.lines import decode_generated, encode_generated
 from halo_forge.types import FinishReason, Prices, Sample
+from halo_forge.usage import Usage
 from support.loops import TASK, TEXT, TOOLS, ending, play, reply
 
 BROKEN = reply(broken_call="It is broken.")
@@ -203,4 +204,5 @@ def test_writing_to_a_cache_counts_against_the_cost_limit(tmp_path: Path) -> Non
     writing = [reply("", "ls", cache_write_tokens=100)] * 9
     sample, prompts = play(tmp_path, *writing, max_cost=0.5, prices=Prices(1000, 0))
     assert (ending(sample), len(prompts), sample.cache_write_tokens) == ("cost_limit", 4, 400)
-    assert Prices(3, 15, 0.3, 6).cost(1000, 10, 700, 200) == pytest.approx((100 * 3 + 700 * 0.3 + 200 * 6 + 150) / 1e6)
+    usage = Usage(prompt=1000, completion=10, cached=700, cache_write=200)
+    assert Prices(3, 15, 0.3, 6).cost(usage) == pytest.approx((100 * 3 + 700 * 0.3 + 200 * 6 + 150) / 1e6)

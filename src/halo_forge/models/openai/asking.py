@@ -31,6 +31,7 @@ from halo_forge.models.openai.sampling_fields import ThinkingField
 from halo_forge.models.openai.throttle import Throttle
 from halo_forge.models.openai.tool_calls import UNPARSED_CALL
 from halo_forge.types import FinishReason, PromptStyle
+from halo_forge.usage import NO_TOKENS, Usage
 
 _log = logging.getLogger(__name__)
 
@@ -211,7 +212,7 @@ class Asker:
             return await self._send(request, form, max_tokens, test)
         except RequestRejected as rejected:
             if rejected.code == "content_filter":  # of a hosted server
-                return [Choice("", FinishReason.FILTERED, 0)] * request.count
+                return [Choice("", FinishReason.FILTERED, Usage(completion=0))] * request.count
             if rejected.is_about_a_call and request.prompt.tools:
                 return [Choice("", FinishReason.UNKNOWN, broken_call=UNPARSED_CALL)] * request.count
             # Without tools, it is the answer itself that the server could not parse, unless it parses nothing at all.
@@ -228,13 +229,13 @@ class Asker:
         except RequestRejected as again:
             if not again.is_about_context or again.is_shared_context_full:
                 raise
-            return [Choice("", FinishReason.CONTEXT, 0, again.prompt_tokens)] * request.count
+            return [Choice("", FinishReason.CONTEXT, Usage(again.prompt_tokens, completion=0))] * request.count
         # The prompt fits, so the answer may fill the rest of the context.
-        if context is None or probe.prompt_tokens is None:
-            if request.prompt.has_replies:
-                return [Choice("", FinishReason.CONTEXT, 0, probe.prompt_tokens)]  # the conversation has filled it
+        if context is None or probe.usage.prompt is None:
+            if request.prompt.has_replies:  # the conversation has filled it
+                return [Choice("", FinishReason.CONTEXT, Usage(probe.usage.prompt, completion=0))]
             raise too_long
-        return await self._send(request, form, max(1, min(max_tokens, context - probe.prompt_tokens)), test)
+        return await self._send(request, form, max(1, min(max_tokens, context - probe.usage.prompt)), test)
 
     def _adapt(self, prompt: Prompt, form: RequestFormat, rejected: RequestRejected) -> bool:
         """Adapt the request format to a rejection, and return whether there is a new format to try.
@@ -304,7 +305,7 @@ class Asker:
             self.needs_context = False
 
     def _no_answer(self, request: Request, why: str) -> list[Reply]:
-        nothing = Choice("", FinishReason.ERROR, 0, 0, think_tokens=0)
+        nothing = Choice("", FinishReason.ERROR, NO_TOKENS)
         return [replace(self._reply(request, at, nothing, self.format), error=why) for at in range(request.count)]
 
     def _reply(self, request: Request, offset: int, choice: Choice, form: RequestFormat) -> Reply:
@@ -327,19 +328,15 @@ class Asker:
             text,
             form.style,
             finish,
-            choice.n_tokens,
-            choice.prompt_tokens,
-            choice.token_ids,
+            token_ids=choice.token_ids,
             seed=prompt.seed_of(index) if "seed" in form.names else None,
-            think_tokens=choice.think_tokens,
             reasoning=choice.reasoning,
             model=f"{model} at {choice.provider}" if model and choice.provider else model,
             anomalies=anomalies or None,
-            cached_tokens=choice.cached_tokens,
             tool_calls=choice.tool_calls,
             broken_call=choice.broken_call,
             echo=choice.echo,
-            cache_write_tokens=choice.cache_write_tokens,
+            **choice.usage.fields(),
         )
 
 
@@ -364,7 +361,7 @@ def _meaning_of(refused: Refused, prompt: Prompt) -> Choice | None:
     if isinstance(refused.last, EmptyAnswer):
         return Choice("", FinishReason.STOP)
     if isinstance(refused.last, RequestRejected) and refused.last.is_about_context and prompt.has_replies:
-        return Choice("", FinishReason.CONTEXT, 0)
+        return Choice("", FinishReason.CONTEXT, Usage(completion=0))
     return None
 
 

@@ -85,11 +85,11 @@ class AnswerChecks:
 
     def _is_prompt_cut(self, choice: Choice, prompt: str) -> bool:
         """Whether the server truncated the prompt: it counted too few tokens, or exceeded its own context length."""
-        if (tokens := choice.prompt_tokens) is None:
+        if (tokens := choice.usage.prompt) is None:
             return False
         is_cut = _SHORTEST_CUT <= tokens < _TOKENS_PER_WORD * len(_WORD.findall(prompt))
         if self.context is not None:
-            is_cut = is_cut or tokens + (choice.n_tokens or 0) > self.context + _SLACK
+            is_cut = is_cut or tokens + (choice.usage.completion or 0) > self.context + _SLACK
         if is_cut:
             self._warn(Anomaly.PROMPT_CUT, "cuts prompts to fit its context; give it a longer one")
         return is_cut
@@ -97,10 +97,10 @@ class AnswerChecks:
     def _is_context_full(self, choice: Choice, max_tokens: int) -> bool:
         if choice.finish is FinishReason.LENGTH and choice.at_end_of_context:
             return True
-        if self.context is None or choice.prompt_tokens is None or choice.n_tokens is None:
+        if self.context is None or choice.usage.prompt is None or choice.usage.completion is None:
             return False
-        is_at_end = choice.prompt_tokens + choice.n_tokens >= self.context - _SLACK
-        return choice.finish is FinishReason.LENGTH and choice.n_tokens < max_tokens and is_at_end
+        is_at_end = choice.usage.prompt + choice.usage.completion >= self.context - _SLACK
+        return choice.finish is FinishReason.LENGTH and choice.usage.completion < max_tokens and is_at_end
 
     def _thought_anyway(self, choice: Choice) -> bool:
         """Whether the model thought despite ``--thinking off``, although the server obeyed that setting earlier.
@@ -118,7 +118,7 @@ class AnswerChecks:
         # A hosted model may skip thinking at a low effort, and refuses an effort that it does not have.
         has_effort = settings.reasoning_effort not in (None, "none") and self._model.kind is not OTHER
         if (settings.thinking or has_effort) and not self._switch_works:
-            hidden = (choice.n_tokens or 0) > len(choice.text.encode(errors="replace")) + _EMPTY_THINKING
+            hidden = (choice.usage.completion or 0) > len(choice.text.encode(errors="replace")) + _EMPTY_THINKING
             self._switch_works = hidden or _has_thought(choice)
             # If the chat template opened the thinking, only the closing tag shows that the model thought.
             is_whole = choice.finish is FinishReason.STOP or self._model.chat_template is not None
@@ -141,7 +141,7 @@ class AnswerChecks:
 
 
 def _has_thought(choice: Choice) -> bool:
-    if choice.reasoning or (choice.think_tokens or 0) > _EMPTY_THINKING:
+    if choice.reasoning or (choice.usage.thinking or 0) > _EMPTY_THINKING:
         return True
     if (marks := thinking.marks_of(choice.text)) is not None:
         return bool(choice.text.partition(marks.start)[2].partition(marks.end)[0].strip())

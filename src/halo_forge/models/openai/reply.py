@@ -28,6 +28,7 @@ from halo_forge.models.wire import anthropic, responses
 from halo_forge.models.wire.chat import EchoReader
 from halo_forge.thinking import THINK, thinks
 from halo_forge.types import FinishReason, JSONObject
+from halo_forge.usage import Usage
 
 # The finish reasons which say that the model tried to call a tool.
 _BROKEN_CALLS = ("malformed_function_call", "function_call_filter", "unexpected_tool_call", "schema_enforcement_failed")
@@ -69,19 +70,15 @@ class Choice:
 
     text: str
     finish: FinishReason
-    n_tokens: int | None = None
-    prompt_tokens: int | None = None
+    usage: Usage = field(default_factory=Usage)
     token_ids: tuple[int, ...] | None = None
-    think_tokens: int | None = None
     reasoning: str | None = None
     model: str | None = None
     provider: str | None = None
     at_end_of_context: bool = False  # the server says that its context ended the answer
-    cached_tokens: int | None = None
     tool_calls: tuple[ToolCall, ...] = ()
     broken_call: str | None = None
     echo: JSONObject | None = None
-    cache_write_tokens: int | None = None
 
 
 @dataclass(slots=True)
@@ -254,10 +251,8 @@ class ReplyReader:
         kept = reasoning if reasoning and not thinks(text) else None
         model, provider = _name(self._model), _name(self._provider)
         is_full = pieces.reason in _END_OF_CONTEXT
-        choice = Choice(text, finish, n_tokens, prompt_tokens, ids, think_tokens, kept, model, provider, is_full)
-        choice = replace(
-            choice, cached_tokens=_cached_tokens(self._usage), cache_write_tokens=_written_tokens(self._usage)
-        )
+        usage = Usage(prompt_tokens, n_tokens, think_tokens, _cached_tokens(self._usage), _written_tokens(self._usage))
+        choice = Choice(text, finish, usage, ids, kept, model, provider, is_full)
         if not self._has_tools:
             return choice
         return replace(choice, tool_calls=calls, broken_call=broken_call, echo=echo or None)

@@ -151,10 +151,7 @@ class _Player:
         prices = self._agent.limits.prices
         if prices is None:
             return 0.0
-        return sum(
-            prices.cost(step.prompt_tokens, step.n_tokens, step.cached_tokens, step.cache_write_tokens) or 0.0
-            for step in self._episode.steps
-        )
+        return sum(prices.cost(step.usage) or 0.0 for step in self._episode.steps)
 
     def _variables(self, more_steps: int = 0) -> dict[str, object]:
         """What the templates know of the episode."""

@@ -10,9 +10,9 @@ from typing import NamedTuple
 from halo_forge import thinking
 from halo_forge.episode import TOOL_ARGUMENT, TOOL_NAME, Call, Ending, Episode, Step
 from halo_forge.models.messages import SEED_SPACE, Reply, encodable
-from halo_forge.plan import total
 from halo_forge.solvers.conversation import without_echo
 from halo_forge.types import Anomaly, Answer, FinishReason, Problem, Sample
+from halo_forge.usage import total_usage
 
 _CONTEXT_SLACK = 4  # engines may stop this many tokens before the end of their context
 _END_OF_THINKING = re.compile(rf"(?:\A|\n){thinking.THINK.end}(?:\n|\Z)")
@@ -36,14 +36,10 @@ def plain_step(reply: Reply) -> Step:
         text,
         reasoning=encodable(reply.reasoning) or thoughts or None,
         is_cut=reply.finish_reason is FinishReason.LENGTH,
-        n_tokens=reply.n_tokens,
-        prompt_tokens=reply.prompt_tokens,
-        cached_tokens=reply.cached_tokens,
-        cache_write_tokens=reply.cache_write_tokens,
-        think_tokens=reply.think_tokens,
         model=reply.model,
         anomalies=tuple(map(str, reply.anomalies or ())),
         echo=echo or None,
+        **reply.usage.fields(),
     )
 
 
@@ -79,23 +75,17 @@ def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer:
     finish = FinishReason.FILTERED if ending is Ending.FILTERED else FinishReason.STOP
     anomalies = {Anomaly(name) for step in steps for name in step.anomalies} - {Anomaly.CONTEXT_FULL}
     of_other_model = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
-    cached = [step.cached_tokens for step in steps if step.cached_tokens is not None]
-    counted = [step for step in steps if not step.is_withheld]
     return Sample(
         problem.id,
         index,
         answer.text,
         answer.form,
         FinishReason.CONTEXT if ending is Ending.CONTEXT_FULL and not steps else finish,
-        n_tokens=total(step.n_tokens for step in counted),
-        prompt_tokens=total(step.prompt_tokens for step in counted),
-        think_tokens=total(step.think_tokens for step in counted),
-        cached_tokens=sum(cached) if cached else None,  # servers leave the count out if it is 0
-        cache_write_tokens=sum(step.cache_write_tokens or 0 for step in steps) or None,
         seed=seed,
         model=next(of_other_model, None) or next((step.model for step in steps if step.model), None),
         anomalies=tuple(sorted(anomalies)) or None,
         episode=replace(episode, steps=steps, left_out=answer.left_out),
+        **total_usage(step for step in steps if not step.is_withheld).fields(),
     )
 
 

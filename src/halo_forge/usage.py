@@ -1,0 +1,90 @@
+"""`Usage`: the token counts of a reply, a step, a sample or a run, and the one rule for adding them.
+
+Replies, steps and samples keep the counts as fields of their own, because plug-ins construct them that way and runs
+store them that way. `HasUsage` reads those fields, and `Usage.fields` fills them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import TypedDict
+
+
+class UsageFields(TypedDict):
+    """The keywords with which a reply, a step or a sample takes its counts."""
+
+    prompt_tokens: int | None
+    n_tokens: int | None
+    think_tokens: int | None
+    cached_tokens: int | None
+    cache_write_tokens: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class Usage:
+    """Numbers of tokens; ``None`` if they were not counted.
+
+    Attributes:
+        thinking: the part of `completion` that is thinking.
+        cached, cache_write: the parts of `prompt` that came from a cache, and that were written to one.
+    """
+
+    prompt: int | None = None
+    completion: int | None = None
+    thinking: int | None = None
+    cached: int | None = None
+    cache_write: int | None = None
+
+    def __add__(self, other: Usage) -> Usage:
+        """A sum is unknown if a part of it is. The cache's counts are the exception, because servers leave out a 0."""
+        return Usage(
+            _if_both_known(self.prompt, other.prompt),
+            _if_both_known(self.completion, other.completion),
+            _if_both_known(self.thinking, other.thinking),
+            _if_one_known(self.cached, other.cached),
+            _if_one_known(self.cache_write, other.cache_write),
+        )
+
+    def fields(self) -> UsageFields:
+        """The counts as keywords for a reply, a step or a sample."""
+        return UsageFields(
+            prompt_tokens=self.prompt,
+            n_tokens=self.completion,
+            think_tokens=self.thinking,
+            cached_tokens=self.cached,
+            cache_write_tokens=self.cache_write,
+        )
+
+
+NO_TOKENS = Usage(0, 0, 0)
+
+
+def total_usage(parts: Iterable[HasUsage]) -> Usage:
+    """The sum of the counts of some replies, steps or samples."""
+    return sum((part.usage for part in parts), NO_TOKENS)
+
+
+class HasUsage:
+    """The base of a dataclass that has the fields of `UsageFields`."""
+
+    __slots__ = ()
+
+    prompt_tokens: int | None
+    n_tokens: int | None
+    think_tokens: int | None
+    cached_tokens: int | None
+    cache_write_tokens: int | None
+
+    @property
+    def usage(self) -> Usage:
+        """The token counts."""
+        return Usage(self.prompt_tokens, self.n_tokens, self.think_tokens, self.cached_tokens, self.cache_write_tokens)
+
+
+def _if_both_known(one: int | None, other: int | None) -> int | None:
+    return None if one is None or other is None else one + other
+
+
+def _if_one_known(one: int | None, other: int | None) -> int | None:
+    return other if one is None else one + (other or 0)
