@@ -33,7 +33,7 @@ _NEVER_MATTER = ("fresh", "rejudge", "retry_refused", "workers", "cluster", "con
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class CheckRequest:
     """The runs to check.
 
     Attributes:
@@ -55,7 +55,7 @@ class Checked:
     digests: dict[str, str]
 
 
-def check_in_child(request: Request, listener: Listener, cancel: threading.Event) -> Checked:
+def check_in_child(request: CheckRequest, listener: Listener, cancel: threading.Event) -> Checked:
     """Run `check` in a child process, because it opens a sandbox."""
     sent = dict(request.specs)
     for title, spec in request.specs.items():
@@ -65,7 +65,7 @@ def check_in_child(request: Request, listener: Listener, cancel: threading.Event
     return checked
 
 
-def check(request: Request, listener: Listener, cancel: threading.Event) -> Checked:
+def check(request: CheckRequest, listener: Listener, cancel: threading.Event) -> Checked:
     """Validate several runs without starting them.
 
     Raises:

@@ -23,7 +23,7 @@ from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.looks import Evidence, Look, Question, can_settle, examine, fewest_problems, plan_looks
 from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.events import Listener, Note, Planned, without_plans
-from halo_forge.experiments.check import Request, check_in_child
+from halo_forge.experiments.check import CheckRequest, check_in_child
 from halo_forge.experiments.contenders import Sampled, Stored
 from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.models.registry import find_model
@@ -126,7 +126,7 @@ def _plan(
         specs = {side.name: RunSpec(**side.spec.given() | of_last_look) for side in sides if isinstance(side, Sampled)}
         if not dry_run:
             return unopened_plan(specs, last.alpha, cancel)
-        plan = check_in_child(Request(specs, last.alpha, dry_run), listener, cancel).plan
+        plan = check_in_child(CheckRequest(specs, last.alpha, dry_run), listener, cancel).plan
     if len(looks) == 1:
         return plan
     size = f"{pluralise(first.problems, 'problem')} with 1 sample each"

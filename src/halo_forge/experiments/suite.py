@@ -18,7 +18,7 @@ from pathlib import Path
 from halo_forge.comparison import Leaderboard, leaderboard
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ResultFileError, SuiteFailed, pluralise
 from halo_forge.events import Event, Finished, Listener, Note, Planned, waiting, without_plans
-from halo_forge.experiments.check import Checked, Request, check_in_child
+from halo_forge.experiments.check import Checked, CheckRequest, check_in_child
 from halo_forge.experiments.suite_file import Suite, within
 from halo_forge.models.function import ModelFunction
 from halo_forge.plan import DryRun
@@ -116,7 +116,7 @@ def _check(
     pairs = max(1, math.comb(len({model for model, _ in specs}), 2))
     titled = {" on ".join(cell): spec for cell, spec in specs.items()}
     with waiting(listener, f"checking {len(specs)} runs"), within(suite.origin):
-        return check_in_child(Request(titled, ALPHA / pairs, dry_run), listener, cancel)  # Holm's strictest level
+        return check_in_child(CheckRequest(titled, ALPHA / pairs, dry_run), listener, cancel)  # Holm's strictest level
 
 
 def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tuple[Result | None, str | None]:

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from halo_forge.answers.code_blocks import code_block
-from halo_forge.exporting.samples import Answer
+from halo_forge.exporting.samples import SelectedSample
 from halo_forge.models.base import SamplingSettings
 from halo_forge.raft.episodes import episode_messages
 from halo_forge.raft.examples import split_thinking
@@ -42,7 +42,7 @@ class Row:
             return None
 
 
-ToRows = Callable[[Sequence[Answer], Counter[str]], Iterator[Row]]
+ToRows = Callable[[Sequence[SelectedSample], Counter[str]], Iterator[Row]]
 """Makes the rows of one problem's selected answers, and counts the answers that it leaves out."""
 
 
@@ -56,7 +56,9 @@ def of_samples(form: str, *, has_repairs: bool, has_tools: bool) -> ToRows:
     return formats[form]
 
 
-def _sft(answers: Sequence[Answer], _dropped: Counter[str], *, has_repairs: bool, has_tools: bool) -> Iterator[Row]:
+def _sft(
+    answers: Sequence[SelectedSample], _dropped: Counter[str], *, has_repairs: bool, has_tools: bool
+) -> Iterator[Row]:
     for answer in answers:
         episode = answer.sample.episode
         prompt, completion = (_prompt(answer), _completion(answer)) if episode is None else episode_messages(episode)
@@ -70,7 +72,7 @@ def _sft(answers: Sequence[Answer], _dropped: Counter[str], *, has_repairs: bool
         yield _row(columns, answer)
 
 
-def _pairs(answers: Sequence[Answer], dropped: Counter[str]) -> Iterator[Row]:
+def _pairs(answers: Sequence[SelectedSample], dropped: Counter[str]) -> Iterator[Row]:
     accepted, failed = ([answer for answer in answers if answer.passed is wanted] for wanted in (True, False))
     dropped["no partner with the opposite verdict"] += abs(len(accepted) - len(failed))
     for chosen, rejected in zip(accepted, failed, strict=False):
@@ -78,17 +80,17 @@ def _pairs(answers: Sequence[Answer], dropped: Counter[str]) -> Iterator[Row]:
         yield _row(columns, chosen, rejected)
 
 
-def _kto(answers: Sequence[Answer], _dropped: Counter[str]) -> Iterator[Row]:
+def _kto(answers: Sequence[SelectedSample], _dropped: Counter[str]) -> Iterator[Row]:
     for answer in answers:
         yield _row({"prompt": _prompt(answer), "completion": _completion(answer), "label": answer.passed}, answer)
 
 
-def _row(columns: JSONObject, *answers: Answer) -> Row:
+def _row(columns: JSONObject, *answers: SelectedSample) -> Row:
     problem = answers[0].problem
     return Row(columns | {"problem_id": problem.id}, problem.hash, tuple(map(_kind, answers)))
 
 
-def _kind(answer: Answer) -> str:
+def _kind(answer: SelectedSample) -> str:
     if not answer.passed:
         return "failed"
     if answer.sample.episode is not None:
@@ -96,11 +98,11 @@ def _kind(answer: Answer) -> str:
     return "accepted after feedback" if answer.problem.history else "accepted"
 
 
-def _prompt(answer: Answer) -> list[JSONObject]:
+def _prompt(answer: SelectedSample) -> list[JSONObject]:
     return chat_messages(answer.problem, SamplingSettings(system_prompt=answer.system_prompt))
 
 
-def _completion(answer: Answer) -> list[JSONObject]:
+def _completion(answer: SelectedSample) -> list[JSONObject]:
     """The model's messages. A program without prose gets a code block, as a chat model would write it."""
     sample, problem = answer.sample, answer.problem
     thought, text = split_thinking(sample)

@@ -40,7 +40,7 @@ _DIGEST_BYTES = 16
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class SelectedSample:
     """A selected sample.
 
     Attributes:
@@ -125,7 +125,7 @@ class SampleIndex:
         (count,) = self._database.execute(_COUNT, [problem.hash]).fetchone()
         return int(count)
 
-    def select(self, problem: Problem, form: str, cap: int, dropped: Counter[str]) -> list[Answer]:
+    def select(self, problem: Problem, form: str, cap: int, dropped: Counter[str]) -> list[SelectedSample]:
         """At most `cap` accepted answers to a problem, and as many failed ones if the format `form` has them.
 
         First tries have priority. Each other sample is counted in `dropped`.
@@ -141,7 +141,7 @@ class SampleIndex:
                 asked = problem.in_try(self._history(problem, result, index, attempt, sample))
                 reason = sieve.drops(problem.id, _digest(asked, sample), group=passed)
             if reason is None:
-                kept.append(Answer(asked, sample, passed, self._system_prompts[result]))
+                kept.append(SelectedSample(asked, sample, passed, self._system_prompts[result]))
             else:
                 dropped[str(reason)] += 1
         return kept

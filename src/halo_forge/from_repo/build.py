@@ -20,7 +20,7 @@ from halo_forge.from_repo.history import History
 from halo_forge.from_repo.imports import documented_base
 from halo_forge.from_repo.modules import Function, Module, functions_of, read_modules
 from halo_forge.from_repo.prompt import function_prompt
-from halo_forge.from_repo.request import Request
+from halo_forge.from_repo.request import SetRequest
 from halo_forge.from_repo.screening import LeftOut, Reason, Screening
 from halo_forge.from_repo.spec import FromRepoSpec, RepositorySet
 from halo_forge.from_repo.survey import Survey, survey
@@ -47,7 +47,7 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
             Note("no sandbox: the tests will run with your own rights, and nothing hides the originals (--unsafe)")
         )
     try:
-        request = Request.of(spec)
+        request = SetRequest.of(spec)
         of_functions = None if _wants_commits(request) else _make_from_functions(request, listener, cancel)
         folder, untried = of_functions or make_from_commits(request, listener, cancel)
     except Cancelled:
@@ -66,7 +66,7 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
     return RepositorySet(folder.path, tuple(folder.problems), in_process, left_out, untried, of_functions is None)
 
 
-def _wants_commits(request: Request) -> bool:
+def _wants_commits(request: SetRequest) -> bool:
     """Whether the user asks for commits, or the names of the files show that there is no Python function to use."""
     if request.spec.commits or request.spec.test is not None:
         return True
@@ -79,7 +79,9 @@ def _wants_commits(request: Request) -> bool:
     return request.spec.python is None and not any(path.endswith(".py") and is_test(path) for path in paths)
 
 
-def _make_from_functions(request: Request, listener: Listener, cancel: threading.Event) -> tuple[SetFolder, int] | None:
+def _make_from_functions(
+    request: SetRequest, listener: Listener, cancel: threading.Event
+) -> tuple[SetFolder, int] | None:
     """Make the set. Returns its folder, and the number of functions that were not tried because of the limit.
 
     Returns ``None`` if no function has a docstring, and commits can be used instead.

@@ -14,7 +14,7 @@ _ENVIRONMENTS = (".venv", "venv", "env")
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class SetRequest:
     """A spec with its checked paths.
 
     Attributes:
@@ -31,7 +31,7 @@ class Request:
     python: str | None
 
     @classmethod
-    def of(cls, spec: FromRepoSpec) -> Request:
+    def of(cls, spec: FromRepoSpec) -> SetRequest:
         """Raises `UserError` if a path is wrong."""
         root, output = (Path(os.path.realpath(path)) for path in (spec.repository, spec.output))
         if not root.is_dir():

@@ -61,7 +61,7 @@ from halo_forge.runs.solvers import choose_solver
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import LaterTries
 from halo_forge.runs.typical import with_typical
-from halo_forge.solvers.base import Session
+from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
@@ -369,7 +369,7 @@ class FromModel:
             self._listener(_placement_note(placement))
 
     def _open_solver(self, store: RunStore, judging: Judging, counts: Counts) -> AbstractContextManager[Sampler]:
-        session = Session(
+        session = SolverSession(
             store,
             samples=counts.to_generate,
             workers=self._spec.worker_count,

@@ -207,7 +207,7 @@ class Command:
 
 @dataclass(frozen=True, slots=True)
 class Volume:
-    """Host directories that the commands of a `Session` can write to, and that outlive those commands.
+    """Host directories that the commands of a `VolumeSession` can write to, and that outlive those commands.
 
     Attributes:
         directory: a private directory that holds the others.
@@ -244,7 +244,7 @@ class Volume:
 
 
 @dataclass(frozen=True, slots=True)
-class Session:
+class VolumeSession:
     """Runs commands on one `Volume`, one at a time.
 
     Attributes:
@@ -280,7 +280,7 @@ class Sandbox(Protocol):
             JudgeError: the sandbox itself failed, so there is no result for the program.
         """
 
-    def open_session(self, volume: Volume) -> Session:
+    def open_session(self, volume: Volume) -> VolumeSession:
         """Prepare to run commands that keep their files in `volume`. Close the session before the sandbox."""
 
     def close(self) -> None:

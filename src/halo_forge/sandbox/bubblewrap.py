@@ -32,7 +32,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from halo_forge.errors import JudgeError, SandboxError, last_line
-from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, Session, Tier, Volume, Zygote
+from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, Tier, Volume, VolumeSession, Zygote
 from halo_forge.sandbox.bubblewrap_mounts import mount_arguments
 from halo_forge.sandbox.environment import (
     Descriptors,
@@ -108,11 +108,11 @@ class BubblewrapSandbox:
         with self._reserved_uid() as uid:
             return self._run_fresh(command, None, uid=uid)
 
-    def open_session(self, volume: Volume) -> Session:
+    def open_session(self, volume: Volume) -> VolumeSession:
         """Reserve a user id for commands that each run in a fresh bubblewrap, with `volume` mounted."""
         held = contextlib.ExitStack()
         uid = held.enter_context(self._reserved_uid())
-        return Session(uid, functools.partial(self._run_fresh, uid=uid, volume=volume), held.close)
+        return VolumeSession(uid, functools.partial(self._run_fresh, uid=uid, volume=volume), held.close)
 
     @contextlib.contextmanager
     def _reserved_uid(self) -> Iterator[int | None]:

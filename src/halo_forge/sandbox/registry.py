@@ -31,9 +31,9 @@ from halo_forge.sandbox.base import (
     Command,
     ResourceLimits,
     Sandbox,
-    Session,
     Tier,
     Volume,
+    VolumeSession,
     named_tier,
 )
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
@@ -209,7 +209,7 @@ class FairSandbox:
         with self._lock.exclusive():
             return self._inner.run(command)
 
-    def open_session(self, volume: Volume) -> Session:
+    def open_session(self, volume: Volume) -> VolumeSession:
         """A session of the inner sandbox. Its commands give way to a model and to repeated runs, like all others."""
         inner = self._inner.open_session(volume)
 

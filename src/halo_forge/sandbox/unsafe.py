@@ -20,7 +20,7 @@ from pathlib import Path
 
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox import proc
-from halo_forge.sandbox.base import Command, Session, Tier, Volume
+from halo_forge.sandbox.base import Command, Tier, Volume, VolumeSession
 from halo_forge.sandbox.environment import PATH, Descriptors, find_tool, prlimit_command, rlimits
 from halo_forge.sandbox.spawned import MARK, Guard, SpawnedProcess, become_subreaper, reap_zombies
 from halo_forge.sandbox.supervise import Gauge, supervise
@@ -64,9 +64,9 @@ class UnsafeSandbox:
                 raise JudgeError(f"a temporary directory cannot be made: {error.strerror}") from error
             return self._run_in(home, home, command, None)
 
-    def open_session(self, volume: Volume) -> Session:
+    def open_session(self, volume: Volume) -> VolumeSession:
         """Run commands in the directories of `volume`. They see these only at their real paths."""
-        return Session(None, functools.partial(self._run_in, str(volume.tree), str(volume.tmp)), lambda: None)
+        return VolumeSession(None, functools.partial(self._run_in, str(volume.tree), str(volume.tmp)), lambda: None)
 
     def _run_in(self, cwd: str, home: str, command: Command, gauge: Gauge | None) -> Execution:
         mark = self._guard.job_mark()

@@ -50,7 +50,7 @@ class AgentSettings:
 
 
 @dataclass(frozen=True, slots=True)
-class Session:
+class SolverSession:
     """What a run gives its solver while it generates.
 
     Attributes:
@@ -90,5 +90,5 @@ class Solver(Protocol):
     def check(self, model: Engine | Sampler, workspaces: Callable[[], Workspaces]) -> list[str]:
         """Make those checks of `open` that generate nothing, for a dry run. Returns warnings for the plan."""
 
-    def open(self, model: Engine | Sampler, session: Session) -> AbstractContextManager[Sampler]:
+    def open(self, model: Engine | Sampler, session: SolverSession) -> AbstractContextManager[Sampler]:
         """The source of samples. Raises `UserError` if the model or the machine does not suit this solver."""

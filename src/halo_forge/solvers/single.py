@@ -21,7 +21,7 @@ from halo_forge.models.base import (
 )
 from halo_forge.models.messages import Reply, Request
 from halo_forge.models.registry import EngineRequest, open_engine
-from halo_forge.solvers.base import Session
+from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.types import Problem, Sample
 
@@ -38,7 +38,7 @@ class SingleTurnSolver:
         """Every model can give single answers."""
         return []
 
-    def open(self, model: Engine | Sampler, session: Session) -> AbstractContextManager[Sampler]:
+    def open(self, model: Engine | Sampler, session: SolverSession) -> AbstractContextManager[Sampler]:
         return nullcontext(_as_sampler(model))
 
 

@@ -16,7 +16,7 @@ from halo_forge.from_repo.commits.log import Entry, Log
 from halo_forge.from_repo.commits.maker import Screened, TaskMaker
 from halo_forge.from_repo.commits.runners import PYTEST, RUNNERS, Runner, recognise, users_runner
 from halo_forge.from_repo.folder import Manifest, SetFolder
-from halo_forge.from_repo.request import Request
+from halo_forge.from_repo.request import SetRequest
 from halo_forge.from_repo.screening import LeftOut
 from halo_forge.problems.projects.objects import OBJECTS, Objects
 from halo_forge.project import Tree
@@ -27,7 +27,7 @@ from halo_forge.tasks.repository.jobs import require_pytest
 from halo_forge.tasks.repository.origins import CommitOrigin, remember_commits
 
 
-def make_from_commits(request: Request, listener: Listener, cancel: threading.Event) -> tuple[SetFolder, int]:
+def make_from_commits(request: SetRequest, listener: Listener, cancel: threading.Event) -> tuple[SetFolder, int]:
     """Make the set. Returns its folder, and the number of commits that were not tried because of the limit."""
 
     def note(text: str) -> None:
@@ -71,7 +71,7 @@ def make_from_commits(request: Request, listener: Listener, cancel: threading.Ev
             return folder, len(waiting)
 
 
-def _runner(request: Request, newest: Tree) -> Runner:
+def _runner(request: SetRequest, newest: Tree) -> Runner:
     if request.spec.test is not None:
         runner: Runner | None = users_runner(request.spec.test, newest)
     else:
@@ -88,7 +88,7 @@ def _runner(request: Request, newest: Tree) -> Runner:
     return runner
 
 
-def _refuse_runner_above(request: Request) -> None:
+def _refuse_runner_above(request: SetRequest) -> None:
     """Refuse a package of a workspace whose test runner is installed further up, where a task's tree does not reach."""
     programs = [runner.command.split()[0] for runner in RUNNERS.values() if runner.ecosystems == ("node",)]
     directories = (request.root, *request.history.directories_above())
@@ -98,7 +98,7 @@ def _refuse_runner_above(request: Request) -> None:
         raise UserError(f"the test runner of {request.typed} is installed in {quote_path(str(top))}; {advice}")
 
 
-def _environment(request: Request, runner: Runner, newest: Tree) -> str | None:
+def _environment(request: SetRequest, runner: Runner, newest: Tree) -> str | None:
     """The path of the Python environment in which the tests run; ``None`` if they need none."""
     if runner is PYTEST:
         return os.path.abspath(request.required_python())
@@ -106,7 +106,7 @@ def _environment(request: Request, runner: Runner, newest: Tree) -> str | None:
     return os.path.abspath(request.python) if may_need_one and request.python is not None else None
 
 
-def _origin(request: Request, runner: Runner, newest: Tree, python: str | None) -> CommitOrigin:
+def _origin(request: SetRequest, runner: Runner, newest: Tree, python: str | None) -> CommitOrigin:
     """Where the dependencies are installed, and how those of the newest commit are compiled once for all tasks."""
     installed, own_names = {}, {}
     setup: list[str] = []

@@ -18,7 +18,7 @@ from halo_forge.from_repo.commits.log import Entry, Log
 from halo_forge.from_repo.commits.runners import Runner
 from halo_forge.from_repo.commits.screening import SCREENING_LIMITS, Tests, screen, why_no_test_passes
 from halo_forge.from_repo.files import import_roots
-from halo_forge.from_repo.request import Request
+from halo_forge.from_repo.request import SetRequest
 from halo_forge.from_repo.screening import LeftOut, Reason
 from halo_forge.languages import Language
 from halo_forge.problems.projects.commits import CommitRecord, commit_project
@@ -61,7 +61,7 @@ class Screened:
 class TaskMaker:
     """Turns a commit into the record of a problem. Only `screen` may be called from several threads."""
 
-    request: Request
+    request: SetRequest
     log: Log
     runner: Runner
     judge: OpenJudge

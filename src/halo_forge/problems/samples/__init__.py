@@ -25,7 +25,7 @@ from halo_forge.errors import SampleFileError, pluralise
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.fields import is_prose
 from halo_forge.problems.samples.folder import fingerprint, read_folder
-from halo_forge.problems.samples.formats import COLUMNS, Answer, ProblemIds, SampleIndices, read_file
+from halo_forge.problems.samples.formats import COLUMNS, GivenSample, ProblemIds, SampleIndices, read_file
 from halo_forge.types import JSONObject, Sample, SampleForm, SampleKey
 
 __all__ = ["RawSample", "count_samples", "fingerprint", "raw_samples", "read_samples"]
@@ -61,7 +61,7 @@ def raw_samples(path: str, problem_set: ProblemSet) -> Iterator[RawSample]:
 
 def _numbered(
     path: str, problem_set: ProblemSet, without: Container[SampleKey] = ()
-) -> Iterator[tuple[Answer, SampleKey]]:
+) -> Iterator[tuple[GivenSample, SampleKey]]:
     source = Source(path, SampleFileError, COLUMNS)
     chosen = {problem.id for problem in problem_set.problems}
     with_prose_prompt = {

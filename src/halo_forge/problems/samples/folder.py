@@ -20,14 +20,14 @@ from halo_forge._util.files import Source, as_record, open_file, read_items, rea
 from halo_forge.errors import SampleFileError, quote
 from halo_forge.languages import ENDINGS
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.samples.formats import Answer, ProblemIds, read_file, text_answer, texts_key
+from halo_forge.problems.samples.formats import GivenSample, ProblemIds, read_file, text_answer, texts_key
 from halo_forge.types import SampleForm
 
 _PROGRAM = re.compile(rf"[0-9]{{1,9}}\.({'|'.join(ENDINGS)})(\.gz)?")
 _COMPLETIONS = re.compile(r"(?!.*\.results\.json)[^.].*\.json(\.gz)?")
 
 
-def read_folder(path: str, source: Source, problem_set: ProblemSet) -> Iterator[Answer]:
+def read_folder(path: str, source: Source, problem_set: ProblemSet) -> Iterator[GivenSample]:
     """Yield the answers in a folder."""
     programs, completions = _programs(path, source), _completions(path, source)
     if programs and completions:

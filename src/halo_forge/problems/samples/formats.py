@@ -72,7 +72,7 @@ _PLAIN_LINE: msgspec.json.Decoder[Any] = msgspec.json.Decoder(
 
 
 @dataclass(slots=True)  # not frozen: there is one per sample, and frozen instances are slower to create
-class Answer:
+class GivenSample:
     """One sample as the file states it.
 
     Attributes:
@@ -96,14 +96,14 @@ class Answer:
         return self.source.bad(message, self.item)
 
 
-def text_answer(problem: str, text: str, form: SampleForm, source: Source, item: Item | None = None) -> Answer:
+def text_answer(problem: str, text: str, form: SampleForm, source: Source, item: Item | None = None) -> GivenSample:
     """An answer that has only a problem and a text."""
-    return Answer(problem, {"text": text, "form": form}, {"task_id": problem, form.value: text}, source, item)
+    return GivenSample(problem, {"text": text, "form": form}, {"task_id": problem, form.value: text}, source, item)
 
 
 def read_file(
     path: str, source: Source, problem_set: ProblemSet, skip: Callable[[bytes], bool] | None = None
-) -> Iterator[Answer]:
+) -> Iterator[GivenSample]:
     """Yield the answers of a file in any supported format. For `skip`, see `read_items`."""
     with open_file(path, source) as stream:
         items = read_items(stream, source, skip, allows_spread=problem_set.problems[0].is_tree)
@@ -133,7 +133,7 @@ def _has_predictions_by_id(item: Item) -> bool:
     return any(isinstance(value, dict) and PATCH_KEY in value for value in values)
 
 
-def _predictions_by_id(items: Iterable[Item], source: Source) -> Iterator[Answer]:
+def _predictions_by_id(items: Iterable[Item], source: Source) -> Iterator[GivenSample]:
     for item in items:
         for number, (instance, prediction) in enumerate(as_record(item, source).data.items(), 1):
             record = as_record(Item(number, prediction, "item"), source)
@@ -141,7 +141,7 @@ def _predictions_by_id(items: Iterable[Item], source: Source) -> Iterator[Answer
             yield _prediction(record, source)
 
 
-def _prediction(record: Record, source: Source) -> Answer:
+def _prediction(record: Record, source: Source) -> GivenSample:
     """A prediction for SWE-bench. A patch that is ``null`` or an empty cell is empty, as in the official grader."""
     if record.data.get("instance_id") is None:
         raise source.bad("no 'instance_id'; add the id of the instance that the patch is for", record)
@@ -151,7 +151,7 @@ def _prediction(record: Record, source: Source) -> Answer:
     if not isinstance(patch, str | None):
         raise source.bad(f"{PATCH_KEY!r} must be a string, not {json_type(patch)}", record)
     fields = {"text": patch or "", "form": SampleForm.PATCH}
-    return Answer(_problem("instance_id", record, source), fields, record.data, source, record)
+    return GivenSample(_problem("instance_id", record, source), fields, record.data, source, record)
 
 
 def texts_key(record: Record, source: Source) -> str | None:
@@ -171,7 +171,7 @@ def _described(key: str | None) -> str:
     return "a plain sample" if key is None else f"samples of {LIST_FORMATS[key].name}"
 
 
-def _generations(items: Iterable[Item], source: Source, problem_set: ProblemSet) -> Iterator[Answer]:
+def _generations(items: Iterable[Item], source: Source, problem_set: ProblemSet) -> Iterator[GivenSample]:
     lists = list(items)
     chosen = [problem.id for problem in problem_set.problems]
     problems = problem_set.order or chosen
@@ -192,7 +192,7 @@ def _generations(items: Iterable[Item], source: Source, problem_set: ProblemSet)
             yield text_answer(problem, text, SampleForm.SOLUTION, source, item)
 
 
-def _texts(key: str, record: Record, source: Source) -> Iterator[Answer]:
+def _texts(key: str, record: Record, source: Source) -> Iterator[GivenSample]:
     """Yield one answer per text of a record that has a list of texts."""
     _, id_key, noun, form = LIST_FORMATS[key]
     if id_key not in record.data:
@@ -207,7 +207,7 @@ def _texts(key: str, record: Record, source: Source) -> Iterator[Answer]:
         yield text_answer(problem, text, form, source, record)
 
 
-def _plain(record: Record, source: Source) -> Answer:
+def _plain(record: Record, source: Source) -> GivenSample:
     data = record.data
     id_key = _first(data, ID_KEYS)
     if PATCH_KEY in data or (id_key is None and "instance_id" in data):
@@ -233,7 +233,7 @@ def _plain(record: Record, source: Source) -> Answer:
         reason = data.get("finish_reason")
         fields["finish_reason"] = _FINISH_REASONS.get(str(reason), FinishReason.UNKNOWN)
         fields.update({name: _count(data.get(name)) for name in _COUNT_KEYS})
-    return Answer(problem, fields, data, source, record, index)
+    return GivenSample(problem, fields, data, source, record, index)
 
 
 def _first(data: JSONObject, keys: tuple[str, ...]) -> str | None:
@@ -277,7 +277,7 @@ class ProblemIds:
         ids = {problem.id for problem in problem_set.problems} | problem_set.left_out
         self._spellings = Spellings(ids, problem_set.earlier_ids)
 
-    def find(self, answer: Answer) -> str:
+    def find(self, answer: GivenSample) -> str:
         """The id of the problem that an answer names. An unknown name is kept if the set was only partly read."""
         matches = self._spellings.matches(answer.problem)
         if not matches and not self._set.is_read_whole:
@@ -317,7 +317,7 @@ class SampleIndices:
         self._counts[problem_id] = index + 1
         return True
 
-    def next(self, problem_id: str, answer: Answer) -> int:
+    def next(self, problem_id: str, answer: GivenSample) -> int:
         """The index of the next sample of a problem."""
         index = answer.index
         if problem_id in (self._with_index if index is None else self._counts):

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from halo_forge.errors import JudgeError, SandboxError, last_line
-from halo_forge.sandbox.base import WORKDIR, Command, Session, Tier, Volume, Zygote
+from halo_forge.sandbox.base import WORKDIR, Command, Tier, Volume, VolumeSession, Zygote
 from halo_forge.sandbox.confined import calls
 from halo_forge.sandbox.confined.directory import remove_abandoned, temporary_directory
 from halo_forge.sandbox.confined.usage import ConfinedGauge
@@ -126,14 +126,14 @@ class ConfinedSandbox:
             stderr = execution.stderr.replace(os.fsencode(zygote.workdir), WORKDIR.encode())
             return fds.completed(replace(execution, stderr=stderr), fork.exit_code(execution))
 
-    def open_session(self, volume: Volume) -> Session:
+    def open_session(self, volume: Volume) -> VolumeSession:
         """Reserve a user id for commands that run in a zygote of their own, which sees `volume`."""
         held = contextlib.ExitStack()
         uid = held.enter_context(self._reserved_uid())
         zygotes = ZygotePool(lambda kind: self._start_as(contextlib.nullcontext(uid), kind, volume))
         held.callback(zygotes.close)
         run = functools.partial(self._run_once, zygotes)
-        return Session(uid, run, held.close, functools.partial(_unpack_tree, volume, uid))
+        return VolumeSession(uid, run, held.close, functools.partial(_unpack_tree, volume, uid))
 
     def _run_once(self, zygotes: ZygotePool, command: Command, gauge: Gauge) -> Execution:
         kind = executor(command.read_only, command.hidden)
@@ -180,7 +180,7 @@ class ConfinedSandbox:
 
 
 def _unpack_tree(volume: Volume, uid: int | None, name: str) -> None:
-    """See `Session.unpack`."""
+    """See `VolumeSession.unpack`."""
     if speedups_enabled() and not any(volume.tree.iterdir()):
         archive = volume.tmp / name
         unpack(archive.read_bytes(), volume.tree, uid, "--strip-components=1")

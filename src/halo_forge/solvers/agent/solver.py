@@ -14,7 +14,7 @@ from halo_forge.models.messages import Reply
 from halo_forge.solvers.agent.config import AgentConfig, template_variables
 from halo_forge.solvers.agent.loop import Agent
 from halo_forge.solvers.agent.replies import step_of
-from halo_forge.solvers.base import AgentSettings, Session
+from halo_forge.solvers.base import AgentSettings, SolverSession
 from halo_forge.solvers.episodes import probe
 from halo_forge.solvers.episodes.lanes import Lanes
 from halo_forge.solvers.episodes.watching import watching_cache
@@ -50,7 +50,7 @@ class AgentSolver:
         return []
 
     @contextlib.contextmanager
-    def open(self, model: Engine | Sampler, session: Session) -> Iterator[Sampler]:
+    def open(self, model: Engine | Sampler, session: SolverSession) -> Iterator[Sampler]:
         engine = probe.as_engine(model)
         workspaces = session.workspaces()
         config = self.config

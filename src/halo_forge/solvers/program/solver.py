@@ -13,7 +13,7 @@ from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.models.base import Engine, Sampler, SamplingSettings, capabilities, sample_seed
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.wire.served.base import Incoming
-from halo_forge.solvers.base import AgentSettings, Session
+from halo_forge.solvers.base import AgentSettings, SolverSession
 from halo_forge.solvers.episodes import probe
 from halo_forge.solvers.episodes.lanes import Ask, Lanes
 from halo_forge.solvers.episodes.recording import sample_of, step_seed
@@ -59,7 +59,7 @@ class ProgramSolver:
         return [] if warning is None else [warning]
 
     @contextlib.contextmanager
-    def open(self, model: Engine | Sampler, session: Session) -> Iterator[Sampler]:
+    def open(self, model: Engine | Sampler, session: SolverSession) -> Iterator[Sampler]:
         engine = probe.as_engine(model)
         workspaces = session.workspaces()
         launcher = Launcher(self.program, self.installation, probe.check_context(engine, session.cancel))
