@@ -43,7 +43,7 @@ class Ending(StrEnum):
     HUNG = "hung"  # an agent program sent no request for a long time
 
 
-class Aside(StrEnum):
+class SideStepKind(StrEnum):
     """What a step of an agent program is, if it is not a part of the main conversation."""
 
     SIDE = "side"  # such as a subagent's step, or a title
@@ -130,7 +130,7 @@ class Step(HasUsage):
     echo: dict[str, Any] | None = None
     cache_write_tokens: int | None = None
     duration_s: float | None = field(default=None, compare=False, repr=False)  # equal steps take different times
-    aside: Aside | None = None
+    aside: SideStepKind | None = None
     told: str | None = None
 
     @property

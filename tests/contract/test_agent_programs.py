@@ -36,9 +36,9 @@ EDITS: dict[str, tuple[Body, Body]] = {
 
 @pytest.fixture(params=shipped_programs())
 def program(request: pytest.FixtureRequest) -> str:
-    keys = read_program(request.param).keys
-    if not all(map(shutil.which, keys.needs or ())):
-        pytest.skip(f"an agent program is not installed ({keys.install})")
+    settings = read_program(request.param).settings
+    if not all(map(shutil.which, settings.needs or ())):
+        pytest.skip(f"an agent program is not installed ({settings.install})")
     return str(request.param)
 
 
@@ -75,7 +75,9 @@ def test_a_program_edits_keeps_thinking_and_summarises_a_full_context(program: s
 def test_a_program_passes_the_check_with_the_rights_of_a_container(program: str) -> None:
     if (why_not := container.why_not()) is not None:
         pytest.skip(why_not)
-    if any(Path(str(shutil.which(name))).resolve().is_relative_to("/tmp") for name in read_program(program).keys.needs):
+    if any(
+        Path(str(shutil.which(name))).resolve().is_relative_to("/tmp") for name in read_program(program).settings.needs
+    ):
         pytest.skip("the container has an empty /tmp, and the program is installed there")
     script = (
         "import sys; sys.path.insert(0, 'tests'); import halo_forge as hf\n"

@@ -30,8 +30,8 @@ def tool(name: str, **arguments: object) -> Body:
 
 def shell(program: str, command: str) -> Body:
     """A call of a shipped program's shell tool."""
-    keys = read_program(program).keys
-    return tool(str(keys.shell_tool), **{keys.shell_argument: command}, **_PATIENCE.get(program, {}))
+    settings = read_program(program).settings
+    return tool(str(settings.shell_tool), **{settings.shell_argument: command}, **_PATIENCE.get(program, {}))
 
 
 def reply(text: str, *calls: Body, thinking: str = "", prompt_tokens: int = 100, after_s: float = 0.0) -> Act:

@@ -20,7 +20,7 @@ from halo_forge.episode import AgentFormat, Ending
 from halo_forge.errors import Cancelled, ResultFileError, StoreError, quote_path
 from halo_forge.exporting.sources import Source
 from halo_forge.raft.examples import split_thinking
-from halo_forge.raft.select import Sieve, TrainingCandidate, normalised_program, random_key
+from halo_forge.raft.select import DuplicateFilter, TrainingCandidate, normalised_program, random_key
 from halo_forge.results.raft_run import Dropped
 from halo_forge.store import RunFiles, Scope, read_samples_file
 from halo_forge.store.tries import read_tries
@@ -130,7 +130,7 @@ class SampleIndex:
 
         First tries have priority. Each other sample is counted in `dropped`.
         """
-        sieve = Sieve(cap)
+        duplicates = DuplicateFilter(cap)
         kept = []
         for result, index, attempt, data in self._database.execute(_IN_ORDER, [problem.hash]):
             candidate: TrainingCandidate = pickle.loads(data)
@@ -139,7 +139,7 @@ class SampleIndex:
             reason = _unusable(candidate, attempt, form)
             if reason is None:
                 asked = problem.in_try(self._history(problem, result, index, attempt, sample))
-                reason = sieve.drops(problem.id, _digest(asked, sample), group=passed)
+                reason = duplicates.drops(problem.id, _digest(asked, sample), group=passed)
             if reason is None:
                 kept.append(SelectedSample(asked, sample, passed, self._system_prompts[result]))
             else:

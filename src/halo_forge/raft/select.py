@@ -160,7 +160,7 @@ class TrainingSelection:
 Selection = TrainingSelection  # the released name
 
 
-class Sieve:
+class DuplicateFilter:
     """Lets each program of a problem pass once, and at most `cap` programs for each problem."""
 
     def __init__(self, cap: int) -> None:
@@ -193,7 +193,7 @@ def select(
     solved = _solved(judged, rules.solved_above)
     kept: list[TrainingCandidate] = []
     dropped: Counter[Dropped] = Counter()
-    sieve = Sieve(rules.per_problem)
+    duplicates = DuplicateFilter(rules.per_problem)
     for candidate in sorted(candidates, key=lambda c: (len(c.history), _length(c), random_key(c, rules.seed))):
         name = candidate.sample.problem_id
         if candidate.verdict.outcome is Outcome.JUDGE_ERROR:
@@ -206,7 +206,7 @@ def select(
             dropped[reason] += 1
         elif name in solved:
             dropped[Dropped.SOLVED] += 1
-        elif (reason := sieve.drops(name, program(candidate))) is not None:
+        elif (reason := duplicates.drops(name, program(candidate))) is not None:
             dropped[reason] += 1
         else:
             kept.append(candidate)

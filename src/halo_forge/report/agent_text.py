@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from halo_forge.episode import Aside, Ending
+from halo_forge.episode import Ending, SideStepKind
 from halo_forge.errors import pluralise
 from halo_forge.result import Result
 
@@ -19,7 +19,7 @@ ENDING_MEANINGS = {
     Ending.CRASHED.value: "the agent program failed",
     Ending.HUNG.value: "the agent program stopped sending requests",
 }
-ASIDE_TITLES = {Aside.SIDE: "side conversation", Aside.SUMMARY: "summary"}
+ASIDE_TITLES = {SideStepKind.SIDE: "side conversation", SideStepKind.SUMMARY: "summary"}
 
 
 def is_agent(result: Result) -> bool:

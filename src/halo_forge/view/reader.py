@@ -20,7 +20,7 @@ from halo_forge.store import JudgedSample, RunFiles
 from halo_forge.store.following import StoreFollower, Tail, line_at
 from halo_forge.store.lines import decode_judged, decode_line
 from halo_forge.types import Sample, SampleKey, Verdict
-from halo_forge.view.search import Needle, searched_texts
+from halo_forge.view.search import SearchTerm, searched_texts
 
 Stamp = tuple[int, int, int] | None
 """Changes when a file does; ``None`` for a missing one."""
@@ -205,18 +205,18 @@ class RunReader:
                 return
             yield StoredAnswer(judged.sample, judged.verdict, outline=one.answers[key].outline)
 
-    def problems_with(self, needle: Needle) -> Iterable[str]:
+    def problems_with(self, term: SearchTerm) -> Iterable[str]:
         """The problems whose prompt contains a text."""
-        return needle.lines_with(self._files.problems, self._task_offsets, lambda raw: [_decode_task(raw).prompt])
+        return term.lines_with(self._files.problems, self._task_offsets, lambda raw: [_decode_task(raw).prompt])
 
-    def samples_with(self, needle: Needle) -> Iterator[SampleKey]:
+    def samples_with(self, term: SearchTerm) -> Iterator[SampleKey]:
         """The samples that contain a text, in any of their tries."""
         for one in self._tries:
-            found = needle.lines_with(one.files.samples, one.store.judged, _texts_of_line)
+            found = term.lines_with(one.files.samples, one.store.judged, _texts_of_line)
             yield from (key for key in found if one in self._tries_of(key))
         for outlined in self.unjudged():
             whole = self._read_unjudged(outlined.sample.key)
-            if whole is not None and needle.is_in(searched_texts(whole.sample)):
+            if whole is not None and term.is_in(searched_texts(whole.sample)):
                 yield whole.sample.key
 
     def problem_ids(self) -> set[str]:

@@ -15,7 +15,7 @@ _PLAIN = re.compile(r"[ !#-\[\]-~]+")  # characters that JSON does not escape, a
 _BUFFER_BYTES = 1 << 20
 
 
-class Needle:
+class SearchTerm:
     """A text to search for."""
 
     def __init__(self, text: str) -> None:

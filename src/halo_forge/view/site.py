@@ -21,7 +21,7 @@ from halo_forge.results.raft_run import RaftRun, is_summary, read_run
 from halo_forge.types import JSONObject
 from halo_forge.view.catalogue import RAFT_SUMMARY, Catalogue
 from halo_forge.view.reader import RunReader
-from halo_forge.view.search import Needle
+from halo_forge.view.search import SearchTerm
 
 INTERVAL_S = 2.0  # between a page's questions about changes
 _PATIENCE = 100  # a page waits this many times as long as its last update took, which limits the cost of watching
@@ -158,15 +158,15 @@ class Selection:
     def search(self, text: str) -> list[tuple[str, bool | list[list[int]]]]:
         """The matching problems: ``True`` if the id or the prompt matches, or else the samples of each result."""
         self._update()
-        needle = Needle(text)
+        term = SearchTerm(text)
         columns = list(self._columns())
         whole: set[str] = set()
         samples: dict[str, list[list[int]]] = {}
         for model, column in enumerate(columns):
             for prefix, reader in column:
-                whole |= {prefix + name for name in reader.problem_ids() if needle.is_in([prefix + name])}
-                whole |= {prefix + name for name in reader.problems_with(needle)}
-                for name, index in reader.samples_with(needle):
+                whole |= {prefix + name for name in reader.problem_ids() if term.is_in([prefix + name])}
+                whole |= {prefix + name for name in reader.problems_with(term)}
+                for name, index in reader.samples_with(term):
                     samples.setdefault(prefix + name, [[] for _ in columns])[model].append(index)
         return [(name, True if name in whole else samples[name]) for name in {*whole, *samples}]
 

@@ -13,9 +13,9 @@ from halo_forge.models.messages import Prompt, Reply, Tool, ToolCall
 from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.episodes.workspaces import Workspaces
 from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN
-from halo_forge.solvers.program.definition import Keys
+from halo_forge.solvers.program.controller import EpisodeController, Rules
+from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.solvers.program.launch import VARIABLES, Launcher, shortened
-from halo_forge.solvers.program.referee import Referee, Rules
 from halo_forge.solvers.program.relay import VARIABLE
 from halo_forge.types import Execution, FinishReason, JSONObject, Language, Problem
 
@@ -35,12 +35,12 @@ class _ScriptedModel:
         first: the first request that offers the shell tool, or else the largest one.
     """
 
-    def __init__(self, keys: Keys, rules: Rules) -> None:
+    def __init__(self, settings: ProgramSettings, rules: Rules) -> None:
         self.nonce = secrets.token_hex(8)
         self.first: Incoming | None = None
         self.result: str | None = None
-        self.referee = Referee(rules, self._reply)
-        self._keys = keys
+        self.controller = EpisodeController(rules, self._reply)
+        self._settings = settings
         self._has_called = False
 
     def _reply(self, prompt: Prompt, _number: int, _is_main: bool) -> Reply:
@@ -48,20 +48,20 @@ class _ScriptedModel:
         if not self._has_called and (self.first is None or request.size > self.first.size):
             self.first = request
         self.result = next((message.content for message in prompt.messages if message.role == "tool"), self.result)
-        if self._keys.shell_tool is None or self.result is not None:
-            self.referee.end(Ending.FINISHED)
+        if self._settings.shell_tool is None or self.result is not None:
+            self.controller.end(Ending.FINISHED)
         reply = Reply("", 0, "Done.", finish_reason=FinishReason.STOP)
-        shell = next((tool for tool in prompt.tools if tool.name == self._keys.shell_tool), None)
+        shell = next((tool for tool in prompt.tools if tool.name == self._settings.shell_tool), None)
         if shell is None or self._has_called:
             return reply
         self.first = request
         self._has_called = True
-        arguments = {**_required(shell), self._keys.shell_argument: f"echo {self.nonce} > {_FILE}"}
+        arguments = {**_required(shell), self._settings.shell_argument: f"echo {self.nonce} > {_FILE}"}
         return replace(reply, text="", tool_calls=(ToolCall("", shell.name, arguments),))
 
 
 def check_program(launcher: Launcher, workspaces: Workspaces, max_tokens: int) -> Incoming:
-    """Have the program run one command that writes a file. Without a `Keys.shell_tool`, it only has to ask the model.
+    """Have the program run one command that writes a file. Without a `ProgramSettings.shell_tool`, it only has to ask the model.
 
     Returns:
         the program's first request.
@@ -69,15 +69,15 @@ def check_program(launcher: Launcher, workspaces: Workspaces, max_tokens: int) -
     Raises:
         ToolchainError: the program does not work, with its own words.
     """
-    keys = launcher.program.keys
-    impatient = structs.replace(keys, max_silence_s=min(keys.max_silence_s, _MAX_SILENCE_S))
-    model = _ScriptedModel(keys, Rules(impatient, _MAX_REQUESTS, launcher.context))
+    settings = launcher.program.settings
+    impatient = structs.replace(settings, max_silence_s=min(settings.max_silence_s, _MAX_SILENCE_S))
+    model = _ScriptedModel(settings, Rules(impatient, _MAX_REQUESTS, launcher.context))
     with workspaces.open(_PROBLEM, WORKSPACE, {}, _MAX_SILENCE_S) as shell:
-        done = launcher.run(shell.workspace, workspaces.task(_PROBLEM), max_tokens, model.referee)
+        done = launcher.run(shell.workspace, workspaces.task(_PROBLEM), max_tokens, model.controller)
         has_written = model.nonce in shell.answer().text
-    if model.first is not None and (has_written or keys.shell_tool is None):
+    if model.first is not None and (has_written or settings.shell_tool is None):
         return model.first
-    raise ToolchainError(f"{launcher.program.option} does not work in the sandbox: {_failure(model, keys, done)}")
+    raise ToolchainError(f"{launcher.program.option} does not work in the sandbox: {_failure(model, settings, done)}")
 
 
 def _required(tool: Tool) -> JSONObject:
@@ -87,28 +87,28 @@ def _required(tool: Tool) -> JSONObject:
     return {name: _FILLERS.get(kind, 60_000) for name, kind in kinds.items()}
 
 
-def _failure(model: _ScriptedModel, keys: Keys, done: Execution) -> str:
+def _failure(model: _ScriptedModel, settings: ProgramSettings, done: Execution) -> str:
     printed = _one_line(done.stdout.decode(errors="replace"))
     how = f"exit status {done.exit_code}" if done.killed_by is None else "it had to be stopped"
     words = f"it printed: {printed}" if printed else "it printed nothing"
     if model.first is None:
         if "No such file" in printed or "not found" in printed:
             words += "; the sandbox shows only the programs in its key `needs` and the files in `read`"
-            if keys.read:
+            if settings.read:
                 words += ", whose relative paths the command has to start with $HALO_FORGE_PROGRAM_DIR/"
-        return f"it sent no valid request to the model ({how}); {words}{_misspelt_variable(keys)}"
+        return f"it sent no valid request to the model ({how}); {words}{_misspelt_variable(settings)}"
     if model.result is not None:
         return f"a command did not write its file; the model was told: {_one_line(model.result)}"
     names = [tool.name for tool in model.first.tools]
-    if keys.shell_tool not in names:
-        return f"it offers no tool {keys.shell_tool}; set shell_tool to one of its tools ({', '.join(names) or 'none'})"
+    if settings.shell_tool not in names:
+        return f"it offers no tool {settings.shell_tool}; set shell_tool to one of its tools ({', '.join(names) or 'none'})"
     return f"it did not run the model's command ({how}); {words}"
 
 
-def _misspelt_variable(keys: Keys) -> str:
+def _misspelt_variable(settings: ProgramSettings) -> str:
     """A hint at a ``${NAME}`` that resembles one of ours. It is no error by itself, because a file may be a script."""
-    for name in VARIABLE.findall("\n".join([*keys.env.values(), *keys.files.values()])):
-        if name not in (*VARIABLES, *keys.env) and (hint := did_you_mean(name, VARIABLES)):
+    for name in VARIABLE.findall("\n".join([*settings.env.values(), *settings.files.values()])):
+        if name not in (*VARIABLES, *settings.env) and (hint := did_you_mean(name, VARIABLES)):
             return f"; there is no variable {name}{hint}"
     return ""
 

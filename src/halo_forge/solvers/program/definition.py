@@ -23,8 +23,8 @@ _Word = Annotated[str, msgspec.Meta(pattern=r"\A[^\0\n]+\Z")]
 _Variable = Annotated[str, msgspec.Meta(pattern=r"\A[A-Za-z_][A-Za-z0-9_]*\Z")]
 
 
-class Keys(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The keys of the file.
+class ProgramSettings(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What a program's file says.
 
     Attributes:
         needs: the programs to find on PATH; by default the first word of `command`.
@@ -60,12 +60,12 @@ class Program:
     name: str
     option: str
     folder: Path
-    keys: Keys
+    settings: ProgramSettings
 
     @property
     def digest(self) -> str:
         """Identifies what the file says, whatever its comments and its layout are."""
-        content = {key: value for key, value in msgspec.to_builtins(self.keys).items() if key not in _DESCRIPTIVE}
+        content = {key: value for key, value in msgspec.to_builtins(self.settings).items() if key not in _DESCRIPTIVE}
         return hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()[:16]
 
 
@@ -85,12 +85,12 @@ def read_program(given: str) -> Program:
     if not os.path.lexists(path) and os.sep not in given and not path.suffix:
         raise UserError(f"{option}: there is no such program or file; give a TOML file, or one of {', '.join(shipped)}")
     content = read_toml(str(path), "docs/reference/agent-programs.md")
-    keys = _checked({key.replace("-", "_"): value for key, value in content.items()}, option)
-    return Program(keys.name or path.stem, option, Path(os.path.abspath(path)).parent, keys)
+    settings = _checked({key.replace("-", "_"): value for key, value in content.items()}, option)
+    return Program(settings.name or path.stem, option, Path(os.path.abspath(path)).parent, settings)
 
 
-def _checked(content: Mapping[str, object], option: str) -> Keys:
-    known = Keys.__struct_fields__
+def _checked(content: Mapping[str, object], option: str) -> ProgramSettings:
+    known = ProgramSettings.__struct_fields__
     if (unknown := next((key for key in content if key not in known), None)) is not None:
         raise UserError(f"{option}: there is no key {quote(unknown)}{did_you_mean(unknown, known)}")
     command = content.get("command")
@@ -105,10 +105,10 @@ def _checked(content: Mapping[str, object], option: str) -> Keys:
             if not isinstance(value, str):
                 raise UserError(f"{option}: {quote(name)} in {key} has to be a string; put it and its value in quotes")
     try:
-        keys = msgspec.convert(content, Keys)
+        settings = msgspec.convert(content, ProgramSettings)
     except msgspec.ValidationError as error:
         raise UserError(f"{option}: {error}; docs/reference/agent-programs.md describes the keys") from None
-    for name in keys.files:
+    for name in settings.files:
         if not name.startswith("~/") or ".." in Path(name).parts or name.endswith("/"):
             raise UserError(f"{option}: the file {quote(name)} has to be in the home directory; write it as ~/NAME")
-    return keys
+    return settings

@@ -64,7 +64,7 @@ def find_installation(program: Program, secrets: Sequence[str] = ()) -> Installa
         ToolchainError: something is missing, or the sandbox would have to show too much.
     """
     found = {name: _executable(path, program) for name, path in _needed(program)}
-    read = [_to_read(name, program) for name in program.keys.read]
+    read = [_to_read(name, program) for name in program.settings.read]
     paths = [*(path for one in found.values() for path in one.read_only), *read]
     for path in paths:
         _refuse_secrets(path, program, secrets)
@@ -77,9 +77,9 @@ def find_installation(program: Program, secrets: Sequence[str] = ()) -> Installa
 
 def _needed(program: Program) -> Iterator[tuple[str, Path]]:
     """The name and the path of each program to show in the sandbox."""
-    keys = program.keys
-    if keys.needs is None:
-        first = _FIRST_WORD.match(keys.command)
+    settings = program.settings
+    if settings.needs is None:
+        first = _FIRST_WORD.match(settings.command)
         name = "" if first is None else first[1]
         is_the_tasks = _PYTHON.fullmatch(name) or (os.sep in name and not os.path.isabs(name))
         found = None if is_the_tasks else shutil.which(name)
@@ -87,9 +87,9 @@ def _needed(program: Program) -> Iterator[tuple[str, Path]]:
         if found is not None and Path(found).resolve().parent != VISIBLE_INSIDE / "bin":
             yield name, Path(os.path.abspath(found))
         return
-    for name in keys.needs:
+    for name in settings.needs:
         if (found := shutil.which(name)) is None:
-            how = "" if keys.install is None else f" ({keys.install})"
+            how = "" if settings.install is None else f" ({settings.install})"
             raise ToolchainError(f"{program.option}: there is no {name} on PATH; install it{how}")
         yield name, Path(os.path.abspath(found))
 
@@ -97,7 +97,7 @@ def _needed(program: Program) -> Iterator[tuple[str, Path]]:
 def _executable(path: Path, program: Program) -> _Executable:
     file = path.resolve()
     shown = _files_of(file)
-    if file != path and not path.is_relative_to(VISIBLE_INSIDE) and str(path) in program.keys.command:
+    if file != path and not path.is_relative_to(VISIBLE_INSIDE) and str(path) in program.settings.command:
         shown += (path,)  # the command names the link
     interpreter = _interpreter(file, program)
     if not interpreter:

@@ -13,9 +13,9 @@ from halo_forge.sandbox.base import WORKDIR
 from halo_forge.sandbox.workspace import File, Workspace
 from halo_forge.solvers.program import relay
 from halo_forge.solvers.program.bridge import Bridge
+from halo_forge.solvers.program.controller import EpisodeController
 from halo_forge.solvers.program.definition import Program
 from halo_forge.solvers.program.installation import Installation
-from halo_forge.solvers.program.referee import Referee
 from halo_forge.types import Execution
 from halo_forge.verifiers.python.interpreter import own_interpreter
 
@@ -44,8 +44,8 @@ class Launcher:
     installation: Installation
     context: int | None
 
-    def run(self, workspace: Workspace, task: str, max_tokens: int, referee: Referee) -> Execution:
-        """Let the program work on `task` until it exits, or until the `referee` ends the episode.
+    def run(self, workspace: Workspace, task: str, max_tokens: int, controller: EpisodeController) -> Execution:
+        """Let the program work on `task` until it exits, or until the `controller` ends the episode.
 
         Raises:
             JudgeError: the sandbox failed.
@@ -53,10 +53,10 @@ class Launcher:
         read_only = (*own_interpreter().read_only, *self.installation.read_only)
         try:
             workspace.write(f"{_FOLDER}/{relay.TASK}", task)
-            with closing(Bridge(workspace.listen(f"{_FOLDER}/{relay.SOCKET}"), referee.answer)) as bridge:
+            with closing(Bridge(workspace.listen(f"{_FOLDER}/{relay.SOCKET}"), controller.answer)) as bridge:
                 self._write_files(workspace, bridge.token, max_tokens)
                 return workspace.run_until(
-                    _START, referee.is_over, read_only=read_only, memory_mb=_MEMORY_MB, processes=_PROCESSES
+                    _START, controller.is_over, read_only=read_only, memory_mb=_MEMORY_MB, processes=_PROCESSES
                 )
         except OSError as error:
             raise JudgeError(f"the agent program could not be set up: {error.strerror}") from error
@@ -64,7 +64,7 @@ class Launcher:
             raise type(error)(f"{self.program.option}: {error}") from None
 
     def _write_files(self, workspace: Workspace, token: str, max_tokens: int) -> None:
-        keys = self.program.keys
+        settings = self.program.settings
         given = {
             # The token is in a file, because other users can read the variables in a sandbox's command line.
             "OPENAI_API_KEY": token,
@@ -73,7 +73,7 @@ class Launcher:
             "HALO_FORGE_MAX_TOKENS": str(max_tokens),
             "HALO_FORGE_PROGRAM_DIR": str(self.program.folder),
         }
-        launch = {"command": keys.command, "given": given, "env": keys.env, "files": keys.files}
+        launch = {"command": settings.command, "given": given, "env": settings.env, "files": settings.files}
         workspace.write(f"{_FOLDER}/{relay.LAUNCH}", json.dumps(launch))
         workspace.write(f"{_FOLDER}/relay.py", Path(relay.__file__).read_bytes())
         workspace.write(f"{_FOLDER}/relay", File(b"", link=str(own_interpreter().executable)))

@@ -20,10 +20,10 @@ from halo_forge.solvers.episodes.recording import sample_of, step_seed
 from halo_forge.solvers.episodes.watching import watching_cache
 from halo_forge.solvers.episodes.workspaces import Workspaces
 from halo_forge.solvers.program.check import WORKSPACE, check_program, context_warning
+from halo_forge.solvers.program.controller import EpisodeController, Rules
 from halo_forge.solvers.program.definition import Program
 from halo_forge.solvers.program.installation import Installation
 from halo_forge.solvers.program.launch import Launcher, shortened
-from halo_forge.solvers.program.referee import Referee, Rules
 from halo_forge.solvers.program.transcript import Transcript
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Answer, Execution, FinishReason, KilledBy, Problem, Sample, SampleForm
@@ -48,7 +48,7 @@ class ProgramSolver:
     agent: AgentSettings
 
     def sampling(self, settings: SamplingSettings) -> SamplingSettings:
-        has_tools = self.program.keys.shell_tool is not None
+        has_tools = self.program.settings.shell_tool is not None
         return replace(settings, needs_chat="--agent-program", reuses_prompts=True, offers_tools=has_tools)
 
     def check(self, model: Engine | Sampler, workspaces: Callable[[], Workspaces]) -> list[str]:
@@ -67,7 +67,7 @@ class ProgramSolver:
         if (warning := context_warning(self.program.name, first, launcher.context)) is not None:
             _log.warning("%s", warning)
         assert self.agent.max_steps is not None
-        rules = Rules(self.program.keys, self.agent.max_steps, launcher.context)
+        rules = Rules(self.program.settings, self.agent.max_steps, launcher.context)
         if first.tools:
             probe.check_tool_calls(engine, session.cancel)
             rules = replace(rules, alternates=probe.needs_alternating_turns(engine, session.cancel))
@@ -85,7 +85,7 @@ class ProgramSolver:
             yield Lanes(engine, player.play, lanes, on_reply, is_new_run=is_new_run, stop=player.stop)
 
     def _first_request(self, launcher: Launcher, engine: Engine, workspaces: Workspaces) -> Incoming:
-        if self.program.keys.shell_tool is not None:
+        if self.program.settings.shell_tool is not None:
             probe.tool_advice(engine, has_text_format=False)
         try:
             return check_program(launcher, workspaces, engine.settings.max_total_tokens)
@@ -133,20 +133,20 @@ class _Player:
                 self._log.add(problem, index, number, transcript.steps[number])
             self._on_progress(EpisodeProgress.of(problem.id, index, transcript.steps))
 
-        referee = Referee(self._rules, ask_model, record, self.stop)
-        record(referee.transcript)
+        controller = EpisodeController(self._rules, ask_model, record, self.stop)
+        record(controller.transcript)
         try:
             with self._workspaces.open(problem, WORKSPACE, {}, _OWN_COMMAND_S) as shell:
                 task, max_tokens = self._workspaces.task(problem), self._settings.of(problem).max_total_tokens
-                done = self._launcher.run(shell.workspace, task, max_tokens, referee)
-                ending = referee.ending(done)
+                done = self._launcher.run(shell.workspace, task, max_tokens, controller)
+                ending = controller.ending(done)
                 answer = shell.answer()
         except JudgeError as error:
-            referee.end(error)
-            unfinished = sample_of(problem, index, seed, referee.transcript.episode(), Answer("", SampleForm.PATCH))
+            controller.end(error)
+            unfinished = sample_of(problem, index, seed, controller.transcript.episode(), Answer("", SampleForm.PATCH))
             return replace(unfinished, finish_reason=FinishReason.ERROR, error=str(error))
-        episode = replace(referee.transcript.episode(), ending=ending, last_words=_last_words(ending, done))
-        return replace(sample_of(problem, index, seed, episode, answer), refusal=referee.refusal)
+        episode = replace(controller.transcript.episode(), ending=ending, last_words=_last_words(ending, done))
+        return replace(sample_of(problem, index, seed, episode, answer), refusal=controller.refusal)
 
 
 def _last_words(ending: Ending, done: Execution) -> str | None:

@@ -10,11 +10,11 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from halo_forge.episode import AgentFormat, Aside, Call, Episode, Step
+from halo_forge.episode import AgentFormat, Call, Episode, SideStepKind, Step
 from halo_forge.models.messages import Message, Reply, Tool, ToolCall, encodable
 from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.episodes.recording import plain_step
-from halo_forge.solvers.program.definition import Keys
+from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.types import FinishReason
 
 _MAX_CHARACTERS = 1_000_000  # of a stored text that comes from the program
@@ -43,9 +43,9 @@ class Turn:
 class Transcript:
     """The steps of one episode, in the order of the replies."""
 
-    def __init__(self, keys: Keys) -> None:
+    def __init__(self, settings: ProgramSettings) -> None:
         self.steps: list[Step] = []
-        self._keys = keys
+        self._settings = settings
         self._first: Incoming | None = None  # the main conversation's first request
         self._history: set[int] = set()  # the replies that its next request should have
         self._seen: set[str] = set()  # the texts that the model has been told in it
@@ -109,7 +109,7 @@ class Transcript:
         step = replace(plain_step(reply), duration_s=round(seconds, 3), told=turn.told)
         if not is_main:
             told = _text_of(turn.messages, "system", "user") if turn.is_main else turn.told
-            step = replace(step, aside=Aside.SIDE, told=told)
+            step = replace(step, aside=SideStepKind.SIDE, told=told)
         if reply.finish_reason in (FinishReason.LENGTH, FinishReason.FILTERED):
             step = replace(step, echo=None)  # a parser may have completed a call that was cut, so none is passed on
         elif reply.broken_call is not None:
@@ -127,7 +127,7 @@ class Transcript:
         """Start the main conversation. Earlier requests had no tools, such as one that asks for a title."""
         for number, step in enumerate(self.steps):
             opening = None if self._first is None or number else _text_of(self._first.messages, "system", "user")
-            self._change(number, replace(step, aside=Aside.SIDE, told=step.told or opening))
+            self._change(number, replace(step, aside=SideStepKind.SIDE, told=step.told or opening))
         self._first = incoming
         self._history = set()
         self._seen = {message.content for message in incoming.messages}
@@ -138,7 +138,7 @@ class Transcript:
         if bool(incoming.tools) != self.has_tools:
             return False
         if known:
-            return self.steps[known[-1]].aside is not Aside.SIDE
+            return self.steps[known[-1]].aside is not SideStepKind.SIDE
         # Without tools, a program may send each question on its own.
         roles = ("system", "user") if self.has_tools else ("system",)
         return _text_of(incoming.messages, *roles).startswith(_text_of(self._first.messages, *roles))
@@ -154,7 +154,7 @@ class Transcript:
         if not self.has_tools:  # every reply is quoted, and a program may just have dropped the oldest ones
             summaries = [number for number in summaries if self.steps[number].aside is not None]
         for number in summaries:
-            self._change(number, replace(self.steps[number], aside=Aside.SUMMARY))
+            self._change(number, replace(self.steps[number], aside=SideStepKind.SUMMARY))
         return bool(summaries)
 
     def _number_of(self, message: Message) -> int | None:
@@ -181,7 +181,7 @@ class Transcript:
         call_id = call.id if is_usable else f"h{len(self._by_call):08}"  # Mistral insists on nine letters or digits
         self._by_call[call_id] = number
         name, arguments = encodable([call.name, dict(call.arguments)])
-        command = arguments.get(self._keys.shell_argument) if name == self._keys.shell_tool else None
+        command = arguments.get(self._settings.shell_argument) if name == self._settings.shell_tool else None
         command = command if isinstance(command, str) else ""
         return Call(call_id, command, echo=encodable(call.echo), tool=name, arguments=arguments)
 

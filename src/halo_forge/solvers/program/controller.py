@@ -19,7 +19,7 @@ from halo_forge.models.messages import Message, Prompt, Reply, ToolCall
 from halo_forge.models.wire.served.base import ContextFull, Fault, Incoming, joined
 from halo_forge.solvers.episodes.recording import has_filled_context
 from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN, Outcome
-from halo_forge.solvers.program.definition import Keys
+from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.solvers.program.transcript import Transcript, Turn
 from halo_forge.types import Execution, FinishReason
 
@@ -40,13 +40,13 @@ class Rules:
         alternates: whether the model's chat template refuses two messages of the user in a row.
     """
 
-    keys: Keys
+    settings: ProgramSettings
     max_requests: int
     context: int | None
     alternates: bool = False
 
 
-class Referee:
+class EpisodeController:
     """The state of one episode.
 
     Args:
@@ -64,7 +64,7 @@ class Referee:
         on_change: Callable[[Transcript], None] = lambda transcript: None,
         stop: threading.Event | None = None,
     ) -> None:
-        self.transcript = Transcript(rules.keys)
+        self.transcript = Transcript(rules.settings)
         self.refusal: str | None = None
         self._rules = rules
         self._ask = ask
@@ -95,7 +95,7 @@ class Referee:
         with self._lock:
             if self._stop is not None and self._stop.is_set():
                 self._end = self._end or Cancelled("stopped")
-            if not self._open and time.monotonic() - self._active_at > self._rules.keys.max_silence_s:
+            if not self._open and time.monotonic() - self._active_at > self._rules.settings.max_silence_s:
                 self._end = self._end or self._seen_ending() or Ending.HUNG
             return self._end is not None
 

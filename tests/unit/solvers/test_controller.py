@@ -6,16 +6,16 @@ from dataclasses import replace
 
 import pytest
 
-from halo_forge.episode import Aside, Ending
+from halo_forge.episode import Ending, SideStepKind
 from halo_forge.errors import JudgeError
 from halo_forge.models.messages import Message, Prompt, Reply, Tool, ToolCall
 from halo_forge.models.wire.served.base import ContextFull, Incoming
 from halo_forge.solvers.conversation import conversation
-from halo_forge.solvers.program.definition import Keys
-from halo_forge.solvers.program.referee import Referee, Rules
+from halo_forge.solvers.program.controller import EpisodeController, Rules
+from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.types import Execution, FinishReason, KilledBy
 
-RULES = Rules(Keys("run", shell_tool="sh", shell_argument="line"), max_requests=9, context=1000)
+RULES = Rules(ProgramSettings("run", shell_tool="sh", shell_argument="line"), max_requests=9, context=1000)
 TOOLS = (Tool("sh", "", {}), Tool("delegate", "", {}))
 START = (Message("system", "You code."), Message("user", "Fix it."))
 EXITED = Execution(0, None, b"", b"", cpu_s=0.0, wall_s=0.0)
@@ -32,7 +32,7 @@ class Game:
     def __init__(self, *replies: Reply, rules: Rules = RULES) -> None:
         self.asked: list[tuple[Prompt, bool]] = []
         self._replies = iter(replies)
-        self.referee = Referee(rules, self._ask)
+        self.controller = EpisodeController(rules, self._ask)
 
     def _ask(self, prompt: Prompt, _number: int, is_main: bool) -> Reply:
         self.asked.append((prompt, is_main))
@@ -40,15 +40,15 @@ class Game:
 
     def turn(self, messages: tuple[Message, ...], tools: tuple[Tool, ...] = TOOLS) -> tuple[Message, ...]:
         """The conversation after one more reply and the results of its calls."""
-        reply = self.referee.answer(Incoming(messages, tools))
+        reply = self.controller.answer(Incoming(messages, tools))
         if not isinstance(reply, Reply):
             return messages
         results = (Message("tool", f"result {call.id}", tool_call_id=call.id) for call in reply.tool_calls)
         return (*messages, Message("assistant", reply.text, reply.tool_calls), *results)
 
     @property
-    def asides(self) -> list[Aside | None]:
-        return [step.aside for step in self.referee.transcript.steps]
+    def asides(self) -> list[SideStepKind | None]:
+        return [step.aside for step in self.controller.transcript.steps]
 
 
 def test_a_title_and_a_subagent_are_side_conversations() -> None:
@@ -57,8 +57,8 @@ def test_a_title_and_a_subagent_are_side_conversations() -> None:
     main = game.turn(START)
     game.turn(game.turn((Message("system", "You search."), Message("user", "Find it.")), TOOLS[:1]), TOOLS[:1])
     game.turn((*main, Message("user", "Hurry.")))
-    assert game.asides == [Aside.SIDE, None, Aside.SIDE, Aside.SIDE, None]
-    episode = game.referee.transcript.episode()
+    assert game.asides == [SideStepKind.SIDE, None, SideStepKind.SIDE, SideStepKind.SIDE, None]
+    episode = game.controller.transcript.episode()
     assert [step.told for step in episode.steps] == ["Name this task.", None, "You search.\n\nFind it.", None, "Hurry."]
     assert [one.content for one in conversation(episode)] == [
         "You code.",
@@ -69,7 +69,7 @@ def test_a_title_and_a_subagent_are_side_conversations() -> None:
         "Done.",
     ]
     assert (episode.steps[1].calls[0].command, episode.steps[1].calls[0].tool) == ("ls", "sh")
-    assert game.referee.ending(FAILED) is Ending.FINISHED
+    assert game.controller.ending(FAILED) is Ending.FINISHED
 
 
 @pytest.mark.parametrize("tools", [TOOLS, ()], ids=["in the conversation", "beside it"])
@@ -77,12 +77,12 @@ def test_a_summary_after_a_full_context_is_marked(tools: tuple[Tool, ...]) -> No
     summary = "The files are listed, and nothing is fixed."
     game = Game(LISTS, FULL, replace(DONE, text=f"<notes>Let me think.</notes>\n{summary}"), LISTS, DONE)
     main = game.turn(START)
-    assert isinstance(game.referee.answer(Incoming(main, TOOLS)), ContextFull)
+    assert isinstance(game.controller.answer(Incoming(main, TOOLS)), ContextFull)
     game.turn((*main, Message("user", "Sum it up.")), tools)
     game.turn(game.turn((START[0], Message("user", f"So far: {summary}"))))
-    assert game.asides == [None, Aside.SUMMARY, None, None]
-    assert game.referee.transcript.steps[2].told == f"So far: {summary}"
-    assert game.referee.ending(EXITED) is Ending.FINISHED
+    assert game.asides == [None, SideStepKind.SUMMARY, None, None]
+    assert game.controller.transcript.steps[2].told == f"So far: {summary}"
+    assert game.controller.ending(EXITED) is Ending.FINISHED
 
 
 @pytest.mark.parametrize(
@@ -109,53 +109,53 @@ def test_the_requests_decide_the_ending(replies: list[Reply], done: Execution, e
     game, messages = Game(*replies), START
     for _ in replies:
         messages = game.turn(messages)
-    assert game.referee.ending(done) is ending
+    assert game.controller.ending(done) is ending
     assert len(game.asked) == min(len(replies), RULES.max_requests)
 
 
 def test_a_broken_call_is_recorded_and_asked_again_up_to_a_limit() -> None:
     game = Game(BROKEN, LISTS, BROKEN, BROKEN, BROKEN)
     game.turn(game.turn(START))
-    episode = game.referee.transcript.episode()
+    episode = game.controller.transcript.episode()
     assert [step.format_error is not None for step in episode.steps] == [True, False, True, True, True]
     assert [message.role for message in conversation(episode)] == ["system", "user", "assistant", "tool"]
-    assert game.referee.ending(EXITED) is Ending.FORMAT_ERRORS
+    assert game.controller.ending(EXITED) is Ending.FORMAT_ERRORS
 
 
 def test_a_failure_of_the_server_is_no_ending() -> None:
     game = Game(replace(DONE, error="502"))
     game.turn(START)
-    assert game.referee.is_over()
+    assert game.controller.is_over()
     with pytest.raises(JudgeError, match="502"):
-        game.referee.ending(EXITED)
+        game.controller.ending(EXITED)
 
 
 def test_only_time_without_a_request_is_silence_and_giving_up_is_no_ending() -> None:
     def slow(prompt: Prompt, _number: int, _is_main: bool) -> Reply:
-        assert not referee.is_over()
+        assert not controller.is_over()
         with pytest.raises(JudgeError, match="gave up while the model worked"):
-            referee.ending(FAILED)
+            controller.ending(FAILED)
         seen.append(prompt)
         return DONE
 
     seen: list[Prompt] = []
-    impatient = replace(RULES, keys=Keys("run", max_silence_s=-1))
-    referee = Referee(impatient, slow)
-    assert (referee.answer(Incoming(START, TOOLS)), len(seen)) == (None, 1)
-    idle = Referee(impatient, slow)
+    impatient = replace(RULES, settings=ProgramSettings("run", max_silence_s=-1))
+    controller = EpisodeController(impatient, slow)
+    assert (controller.answer(Incoming(START, TOOLS)), len(seen)) == (None, 1)
+    idle = EpisodeController(impatient, slow)
     assert (idle.is_over(), idle.ending(EXITED)) == (True, Ending.HUNG)
 
 
 def test_a_program_need_not_wait_for_all_of_its_parallel_requests() -> None:
     def first_is_slow(prompt: Prompt, number: int, _is_main: bool) -> Reply:
         if number == 0:
-            referee.answer(Incoming(START))
-            endings.append(referee.ending(EXITED))
+            controller.answer(Incoming(START))
+            endings.append(controller.ending(EXITED))
         return DONE
 
     endings: list[Ending] = []
-    referee = Referee(RULES, first_is_slow)
-    referee.answer(Incoming(START))
+    controller = EpisodeController(RULES, first_is_slow)
+    controller.answer(Incoming(START))
     assert endings == [Ending.FINISHED]
 
 
