@@ -284,7 +284,7 @@ class Turn:
 
 @dataclass(frozen=True)
 class Problem:
-    """One task for a model.
+    """A prompt for a model, and a way to judge its answers.
 
     Attributes:
         id: unique within its set.

@@ -52,7 +52,7 @@ class Notebook:
 class Notebooks:
     """Gives each episode a `Notebook`."""
 
-    def task(self, problem: Problem) -> str:
+    def describe(self, problem: Problem) -> str:
         return problem.prompt
 
     @contextlib.contextmanager

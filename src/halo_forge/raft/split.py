@@ -1,7 +1,7 @@
 """Splits problems into parts for training, for choosing a cycle (dev) and for testing, and keeps them apart.
 
-Problems of one concept always go to the same part, because a model that has seen a task with a different number has
-seen the task. Without a `Problem.concept`, problems share a concept if their prompts differ only in numbers, names and
+Problems of one concept always go to the same part, because a model that has seen a problem with a different number has
+seen this one. Without a `Problem.concept`, problems share a concept if their prompts differ only in numbers, names and
 quoted words. Tasks from commits are split by date instead, because a later tree contains the earlier answers.
 
 Limits: a model that an earlier run trained is recognised only in the directory where that run put it.
@@ -25,7 +25,7 @@ from halo_forge.raft.plan import PLAN, Plan
 from halo_forge.types import Problem
 
 DEV_SHARE, TEST_SHARE = 0.1, 0.3
-_BLOCK_QUOTE = re.compile(r"\"{3}|'{3}|`{3}")  # text between these is part of the task, not of its wording
+_BLOCK_QUOTE = re.compile(r"\"{3}|'{3}|`{3}")  # text between these is part of the problem, not of its wording
 _QUOTED = re.compile(r"`[^`\n]*`|\"[^\"\n]*\"|(?<!\w)'[^'\n]*'(?!\w)")  # an apostrophe is not a quotation mark
 _VARYING = re.compile(r"[\W\d_]+")
 
@@ -56,7 +56,7 @@ def is_commit(problem: Problem) -> bool:
 
 
 def concept(problem: Problem) -> str:
-    """The key that groups variants of the same task: `Problem.concept` if it is set, or else the normalised prompt."""
+    """The key that groups variants of the same problem: `Problem.concept`, or else the normalised prompt."""
     if is_commit(problem):  # different changes may have the same message
         return str(problem.metadata["commit"])
     return normalised(problem) if problem.concept is None else problem.concept

@@ -46,15 +46,20 @@ class ResultEvidence:
 
     Attributes:
         answers: in any order. The end of long texts may be cut off, see `halo_forge.problems.jsonl.CUT`.
-        tasks: the problems by id.
+        problems: by id.
         gaps: a sentence for each thing that is missing, with the reason.
         unjudged: the episodes of an unfinished run that have no verdict yet.
     """
 
     answers: tuple[StoredAnswer, ...] = ()
-    tasks: Mapping[str, StoredProblem] = field(default_factory=dict)
+    problems: Mapping[str, StoredProblem] = field(default_factory=dict)
     gaps: tuple[str, ...] = ()
     unjudged: tuple[UnjudgedEpisode, ...] = ()
+
+    @property
+    def tasks(self) -> Mapping[str, StoredProblem]:
+        """The released name of `problems`."""
+        return self.problems
 
 
 Evidence = ResultEvidence  # the released name
@@ -73,19 +78,19 @@ def evidence_of(result: Result) -> ResultEvidence:
         return ResultEvidence(gaps=(f"{quote_path(result.path)} is not the result of a run, so it has no samples.",))
     gaps: list[str] = []
     missing: list[str] = []
-    tasks = stored_problems(files, missing)
-    answers = tuple(_answers(files, result, tasks, gaps))
+    problems = stored_problems(files, missing)
+    answers = tuple(_answers(files, result, problems, gaps))
     if answers and not gaps and result.unfinished is None:  # a running run has more samples by now
         gaps += mismatch(result, answers)
-    unjudged = tuple(_unjudged(files, result, tasks))
+    unjudged = tuple(_unjudged(files, result, problems))
     if not answers and not unjudged:
         return ResultEvidence(gaps=tuple(gaps))
-    return ResultEvidence(answers, tasks, (*gaps, *missing), unjudged)
+    return ResultEvidence(answers, problems, (*gaps, *missing), unjudged)
 
 
 def stored_problems(files: RunFiles, gaps: list[str]) -> dict[str, StoredProblem]:
     """The problems that a run has stored, by id. A sentence is added to `gaps` if some are missing."""
-    return {task.id: task for task in _tasks(files, gaps)}
+    return {problem.id: problem for problem in _read_problems(files, gaps)}
 
 
 def scope_of(result: Result, stored_problems: Iterable[str]) -> Scope | None:
@@ -99,10 +104,10 @@ def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
     """The outline and the verdict of each episode that is stored beside `result`. No transcript is kept in memory."""
     with suppress(HaloForgeError):  # often only the result was copied
         files = RunFiles.of(Path(result.path.removesuffix(_SAMPLES)))
-        tasks = stored_problems(files, [])
+        problems = stored_problems(files, [])
         scope = scope_of(result, ())
         for judged in () if scope is None else scope.of(read_samples_file(files.samples)):
-            outline = outline_of(judged.sample, judged.verdict, tasks.get(judged.sample.problem_id))
+            outline = outline_of(judged.sample, judged.verdict, problems.get(judged.sample.problem_id))
             if outline is not None:
                 yield outline, judged.verdict
 
@@ -133,7 +138,7 @@ def joined_evidence(
 
     return ResultEvidence(
         tuple(replace(one, sample=joined(name, one.sample)) for name, part in parts.items() for one in part.answers),
-        {joined_id(name, problem): task for name, part in parts.items() for problem, task in part.tasks.items()},
+        {joined_id(name, one.id): one for name, part in parts.items() for one in part.problems.values()},
         tuple(f"{name}: {gap}" for name, part in parts.items() for gap in part.gaps),
         tuple(replace(one, sample=joined(name, one.sample)) for name, part in parts.items() for one in part.unjudged),
     )
@@ -150,13 +155,13 @@ def mismatch(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str]
 
 
 def _answers(
-    files: RunFiles, result: Result, tasks: Mapping[str, StoredProblem], gaps: list[str]
+    files: RunFiles, result: Result, problems: Mapping[str, StoredProblem], gaps: list[str]
 ) -> Iterable[StoredAnswer]:
     if not files.samples.exists():
         if result.unfinished is None:
             gaps.append(no_samples(files))
         return ()
-    scope = scope_of(result, tasks)
+    scope = scope_of(result, problems)
     answers: dict[SampleKey, StoredAnswer] = {}
     try:
         first = read_samples_file(files.samples)
@@ -164,7 +169,7 @@ def _answers(
             files, result.feedback, result.most_tries, first if scope is None else scope.of(first)
         ):
             sample = judged.sample
-            outline = outline_of(sample, judged.verdict, tasks.get(sample.problem_id))
+            outline = outline_of(sample, judged.verdict, problems.get(sample.problem_id))
             shortened = replace(sample, text=truncate(sample.text, _LONGEST_TEXT))
             answer = StoredAnswer(shortened, judged.verdict, outline=outline)
             if number > 1:
@@ -177,18 +182,18 @@ def _answers(
     return answers.values()
 
 
-def _unjudged(files: RunFiles, result: Result, tasks: Mapping[str, StoredProblem]) -> Iterator[UnjudgedEpisode]:
+def _unjudged(files: RunFiles, result: Result, problems: Mapping[str, StoredProblem]) -> Iterator[UnjudgedEpisode]:
     progress = result.unfinished
     if progress is None or not (progress.playing or progress.waiting) or not files.steps.exists():
         return
     watch = RunWatch(files)
     watch.update()
     for key in (*watch.store.playing, *watch.store.waiting):
-        if (episode := read_unjudged(watch.store, key, progress.state, tasks.get(key[0]))) is not None:
+        if (episode := read_unjudged(watch.store, key, progress.state, problems.get(key[0]))) is not None:
             yield episode
 
 
-def _tasks(files: RunFiles, gaps: list[str]) -> Iterator[StoredProblem]:
+def _read_problems(files: RunFiles, gaps: list[str]) -> Iterator[StoredProblem]:
     path = files.problems
     if not path.exists():
         gaps.append(no_prompts(files))

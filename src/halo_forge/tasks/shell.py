@@ -71,7 +71,7 @@ class AgentWorkspaces:
             raise ToolchainError("an agent needs git, and the system has none; install it (Debian: apt install git)")
         self._tasks = tasks
 
-    def task(self, problem: Problem) -> str:
+    def describe(self, problem: Problem) -> str:
         return kind_of(problem).describe(problem)
 
     @contextlib.contextmanager

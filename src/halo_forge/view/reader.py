@@ -49,8 +49,8 @@ class RunReader:
         self._watch: RunWatch | None = None
         self._result: Result | None = None
         self._tries: list[_Try] = []
-        self._tasks: dict[str, StoredProblem] = {}
-        self._task_offsets: dict[str, int] = {}
+        self._problems: dict[str, StoredProblem] = {}
+        self._problem_offsets: dict[str, int] = {}
         self._unjudged: dict[SampleKey, tuple[EpisodeProgress | None, UnjudgedEpisode | None]] = {}
 
     def results_version(self) -> object:
@@ -91,7 +91,7 @@ class RunReader:
 
     def _follow(self, watch: RunWatch) -> None:
         if not self._tries:
-            self._read_tasks()
+            self._read_problems()
             self._tries = [_Try(self._files, watch.store)]
         for one in watch.news():
             if isinstance(one, Restart):
@@ -101,8 +101,8 @@ class RunReader:
         self._result = None
 
     def _read_finished(self) -> None:
-        self._read_tasks()
-        scope = scope_of(self.result(), self._tasks)
+        self._read_problems()
+        scope = scope_of(self.result(), self._problems)
         first = _Try(self._files, StoreFollower(self._files, lambda key: scope is None or scope.has(key)))
         for one in first.store.news():
             self._add(first, one)
@@ -119,20 +119,20 @@ class RunReader:
 
     def _add(self, of_try: _Try, judged: JudgedSample) -> None:
         sample, verdict = judged.sample, judged.verdict
-        outline = outline_of(sample, verdict, self._tasks.get(sample.problem_id))
+        outline = outline_of(sample, verdict, self._problems.get(sample.problem_id))
         bare = Verdict(*sample.key, verdict.outcome, verdict.compiled, cpu_s=verdict.cpu_s)
         of_try.answers[sample.key] = StoredAnswer(_without_texts(sample), bare, outline=outline)
 
-    def _read_tasks(self) -> None:
-        self._tasks = {}
-        self._task_offsets = {}
+    def _read_problems(self) -> None:
+        self._problems = {}
+        self._problem_offsets = {}
         for offset, raw in Tail(self._files.problems).new_lines():
             try:
-                task = _decode_task(raw)
+                stored = _decode_problem(raw)
             except ValueError:
                 continue
-            self._tasks[task.id] = replace(task, prompt="", tests=None, cases=(), original=None, reference=None)
-            self._task_offsets[task.id] = offset
+            self._problems[stored.id] = replace(stored, prompt="", tests=None, cases=(), original=None, reference=None)
+            self._problem_offsets[stored.id] = offset
 
     def result(self) -> Result:
         """The result, or for an unfinished run the result so far."""
@@ -152,9 +152,9 @@ class RunReader:
         gaps: list[str] = []
         if self._state is None:
             gaps += mismatch(self.result(), answers) if self._files.samples.exists() else [no_samples(self._files)]
-        if answers and not self._tasks:
+        if answers and not self._problems:
             gaps.append(no_prompts(self._files))
-        return ResultEvidence(answers, self._tasks, tuple(gaps), self.unjudged())
+        return ResultEvidence(answers, self._problems, tuple(gaps), self.unjudged())
 
     def _tries_of(self, key: SampleKey) -> Iterator[_Try]:
         """The tries of a sample. A stored try counts only if the one before it failed."""
@@ -185,7 +185,7 @@ class RunReader:
     def _read_unjudged(self, key: SampleKey) -> UnjudgedEpisode | None:
         if self._state is None:
             return None
-        return read_unjudged(self._tries[0].store, key, self._state, self._tasks.get(key[0]))
+        return read_unjudged(self._tries[0].store, key, self._state, self._problems.get(key[0]))
 
     def texts(self, problem: str) -> ResultEvidence:
         """One problem and its samples, with their whole texts."""
@@ -194,10 +194,10 @@ class RunReader:
             if key[0] == problem and (tries := list(self._read_tries(key))):
                 answers.append(replace(tries[0], later=tuple(tries[1:])))
         unjudged = (self._read_unjudged(one.sample.key) for one in self.unjudged() if one.sample.problem_id == problem)
-        offset = self._task_offsets.get(problem)
-        task = None if offset is None else line_at(self._files.problems, offset, _decode_task)
-        tasks = {} if task is None or task.id != problem else {problem: task}
-        return ResultEvidence(tuple(answers), tasks, unjudged=tuple(filter(None, unjudged)))
+        offset = self._problem_offsets.get(problem)
+        stored = None if offset is None else line_at(self._files.problems, offset, _decode_problem)
+        problems = {} if stored is None or stored.id != problem else {problem: stored}
+        return ResultEvidence(tuple(answers), problems, unjudged=tuple(filter(None, unjudged)))
 
     def _read_tries(self, key: SampleKey) -> Iterator[StoredAnswer]:
         for one in self._tries_of(key):
@@ -207,7 +207,7 @@ class RunReader:
 
     def problems_with(self, term: SearchTerm) -> Iterable[str]:
         """The problems whose prompt contains a text."""
-        return term.lines_with(self._files.problems, self._task_offsets, lambda raw: [_decode_task(raw).prompt])
+        return term.lines_with(self._files.problems, self._problem_offsets, lambda raw: [_decode_problem(raw).prompt])
 
     def samples_with(self, term: SearchTerm) -> Iterator[SampleKey]:
         """The samples that contain a text, in any of their tries."""
@@ -222,7 +222,7 @@ class RunReader:
     def problem_ids(self) -> set[str]:
         """The ids of all problems that the run has, or has samples of."""
         keys = [*self._tries[0].answers, *self._unjudged]
-        return {*self._tasks, *(self.result().problems or {}), *(problem for problem, _ in keys)}
+        return {*self._problems, *(self.result().problems or {}), *(problem for problem, _ in keys)}
 
 
 def _files_of(path: Path) -> RunFiles:
@@ -244,7 +244,7 @@ def _without_texts(sample: Sample) -> Sample:
     return Sample(*sample.key, text="", n_tokens=sample.n_tokens)
 
 
-def _decode_task(raw: bytes) -> StoredProblem:
+def _decode_problem(raw: bytes) -> StoredProblem:
     return parse_stored(decode_line(raw))
 
 

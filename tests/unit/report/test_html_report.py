@@ -55,7 +55,7 @@ def test_texts_come_back_whatever_is_in_them() -> None:
     (block, *_) = pack(one(), [evidence(*short)]).blocks
     assert re.fullmatch(r"[A-Za-z0-9+/=]+", block)
     assert [answer["text"] for answer in opened(block)["answers"][0]] == short
-    assert opened(block)["task"]["prompt"] == "the prompt"
+    assert opened(block)["stored"]["prompt"] == "the prompt"
 
 
 def test_markup_in_names_and_settings_stays_text() -> None:

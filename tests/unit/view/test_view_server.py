@@ -147,7 +147,7 @@ def test_search_finds_any_case_and_escaped_characters_but_no_keys(url: str) -> N
 def test_runs_on_several_benchmarks_are_a_leaderboard(url: str) -> None:
     runs = ["one.json", "zero.json"]
     assert [problem["id"] for problem in data(url, "page", run=runs)["problems"]] == ["one: o", "zero: z"]
-    assert data(url, "problem", run=runs, id="zero: z")["task"]["prompt"] == "Print zero."
+    assert data(url, "problem", run=runs, id="zero: z")["stored"]["prompt"] == "Print zero."
     assert data(url, "search", run=runs, text="repaired") == [["one: o", [[0]]]]
 
 

@@ -85,7 +85,7 @@ def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultE
         "words": OUTCOME_MEANINGS,
         "endings": ENDING_MEANINGS,
         "facts": FACT_WORDS,
-        "problems": [_entry(name, _task(name, evidences), results, answers) for name in names],
+        "problems": [_entry(name, _stored_problem(name, evidences), results, answers) for name in names],
         "unjudged": unjudged,
     }
 
@@ -110,10 +110,10 @@ def problem_content(name: str, evidences: Sequence[ResultEvidence]) -> JSONObjec
     return _content(name, evidences, [_by_problem(evidence) for evidence in evidences])
 
 
-def _task(name: str, evidences: Sequence[ResultEvidence]) -> StoredProblem | None:
+def _stored_problem(name: str, evidences: Sequence[ResultEvidence]) -> StoredProblem | None:
     """A problem as one of the results has stored it. Those of earlier releases lack the reference."""
-    tasks = [evidence.tasks[name] for evidence in evidences if name in evidence.tasks]
-    return min(tasks, key=lambda task: task.reference is None, default=None)
+    found = [evidence.problems[name] for evidence in evidences if name in evidence.problems]
+    return min(found, key=lambda problem: problem.reference is None, default=None)
 
 
 def _by_problem(evidence: ResultEvidence) -> dict[str, list[StoredAnswer]]:
@@ -126,7 +126,10 @@ def _by_problem(evidence: ResultEvidence) -> dict[str, list[StoredAnswer]]:
 
 
 def _entry(
-    name: str, task: StoredProblem | None, results: Sequence[Result], answers: Sequence[dict[str, list[StoredAnswer]]]
+    name: str,
+    problem: StoredProblem | None,
+    results: Sequence[Result],
+    answers: Sequence[dict[str, list[StoredAnswer]]],
 ) -> JSONObject:
     """One problem's entry in the page's index: each result's counts, and a letter for the outcome of each sample.
 
@@ -147,7 +150,7 @@ def _entry(
         **({"episodes": episodes} if any(chain(*episodes)) else {}),
         "id": name,
         "category": category,
-        "language": None if task is None else task.language,
+        "language": None if problem is None else problem.language,
         "counts": [None if count is None else [count.c, count.n] for count in counts],
         "outcomes": ["".join(_LETTERS[one.verdict.outcome] for one in found) for found in stored],
     }
@@ -165,18 +168,18 @@ def _content(
         unjudged = [one for one in evidence.unjudged if one.sample.problem_id == name]
         columns.append([*map(_answer, judged.get(name, ())), *map(_unjudged_answer, unjudged)])
     fields = None
-    if (task := _task(name, evidences)) is not None:
+    if (problem := _stored_problem(name, evidences)) is not None:
         has_episode = any("episode" in answer for answer in chain(*columns))
         fields = {
-            "prompt": task.prompt,
-            "difficulty": task.difficulty,
-            "tests": task.tests,
-            "original": task.original,
-            "reference": task.reference if has_episode else None,
-            "cases": [[case.stdin, case.expected_output] for case in task.cases],
-            "casesLeftOut": task.cases_left_out,
+            "prompt": problem.prompt,
+            "difficulty": problem.difficulty,
+            "tests": problem.tests,
+            "original": problem.original,
+            "reference": problem.reference if has_episode else None,
+            "cases": [[case.stdin, case.expected_output] for case in problem.cases],
+            "casesLeftOut": problem.cases_left_out,
         }
-    return {"task": fields, "answers": columns}
+    return {"stored": fields, "answers": columns}
 
 
 def _unjudged_answer(one: UnjudgedEpisode) -> JSONObject:

@@ -82,7 +82,7 @@ class _Player:
         self._problem = problem
         self._index = index
         self._lane = lane
-        self._task = agent.workspaces.task(problem)
+        self._description = agent.workspaces.describe(problem)
         self._episode = Episode(agent.config.format, "", "", agent.log.earlier(problem, index))
         self._refusal: str | None = None
         self.submitted: str | None = None
@@ -112,7 +112,7 @@ class _Player:
     def _start(self, shell: Shell) -> None:
         """Word the first two messages, and bring the workspace to where the stored steps had left it."""
         config = self._config
-        variables = {**template_variables(self._task), "cwd": shell.path}
+        variables = {**template_variables(self._description), "cwd": shell.path}
         system = self._agent.settings.of(self._problem).system_prompt
         if system is None:
             system = config.render(config.system_template, **variables)
@@ -157,7 +157,7 @@ class _Player:
         """What the templates know of the episode."""
         steps = self._episode.steps
         seconds = sum(step.duration_s or 0.0 for step in steps)
-        return template_variables(self._task, len(steps) + more_steps, self._cost(), seconds)
+        return template_variables(self._description, len(steps) + more_steps, self._cost(), seconds)
 
     def _has_lost_messages(self, reply: Reply) -> bool:
         """Whether the server has dropped old messages to fit its context, as Ollama does at ``/v1`` without a word.

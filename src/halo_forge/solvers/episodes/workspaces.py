@@ -33,8 +33,8 @@ class Shell(Protocol):
 class Workspaces(Protocol):
     """Knows what an agent is told about a problem, and what it gets to work with."""
 
-    def task(self, problem: Problem) -> str:
-        """The task in words."""
+    def describe(self, problem: Problem) -> str:
+        """What an agent is told about the problem."""
 
     def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> AbstractContextManager[Shell]:
         """A new workspace, in which each command gets `cpu_s` seconds. A problem may insist on another `path`."""

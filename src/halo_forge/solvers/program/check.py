@@ -61,7 +61,7 @@ class _ScriptedModel:
 
 
 def check_program(launcher: Launcher, workspaces: Workspaces, max_tokens: int) -> Incoming:
-    """Have the program run one command that writes a file. Without a `ProgramSettings.shell_tool`, it only has to ask the model.
+    """Have the program run one command that writes a file. Without a shell tool, it only has to ask the model.
 
     Returns:
         the program's first request.
@@ -73,7 +73,7 @@ def check_program(launcher: Launcher, workspaces: Workspaces, max_tokens: int) -
     impatient = structs.replace(settings, max_silence_s=min(settings.max_silence_s, _MAX_SILENCE_S))
     model = _ScriptedModel(settings, Rules(impatient, _MAX_REQUESTS, launcher.context))
     with workspaces.open(_PROBLEM, WORKSPACE, {}, _MAX_SILENCE_S) as shell:
-        done = launcher.run(shell.workspace, workspaces.task(_PROBLEM), max_tokens, model.controller)
+        done = launcher.run(shell.workspace, workspaces.describe(_PROBLEM), max_tokens, model.controller)
         has_written = model.nonce in shell.answer().text
     if model.first is not None and (has_written or settings.shell_tool is None):
         return model.first
@@ -101,7 +101,8 @@ def _failure(model: _ScriptedModel, settings: ProgramSettings, done: Execution) 
         return f"a command did not write its file; the model was told: {_one_line(model.result)}"
     names = [tool.name for tool in model.first.tools]
     if settings.shell_tool not in names:
-        return f"it offers no tool {settings.shell_tool}; set shell_tool to one of its tools ({', '.join(names) or 'none'})"
+        offered = ", ".join(names) or "none"
+        return f"it offers no tool {settings.shell_tool}; set shell_tool to one of its tools ({offered})"
     return f"it did not run the model's command ({how}); {words}"
 
 

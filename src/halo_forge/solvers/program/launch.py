@@ -44,15 +44,15 @@ class Launcher:
     installation: Installation
     context: int | None
 
-    def run(self, workspace: Workspace, task: str, max_tokens: int, controller: EpisodeController) -> Execution:
-        """Let the program work on `task` until it exits, or until the `controller` ends the episode.
+    def run(self, workspace: Workspace, description: str, max_tokens: int, controller: EpisodeController) -> Execution:
+        """Let the program work on a task's `description` until it exits, or until the `controller` ends the episode.
 
         Raises:
             JudgeError: the sandbox failed.
         """
         read_only = (*own_interpreter().read_only, *self.installation.read_only)
         try:
-            workspace.write(f"{_FOLDER}/{relay.TASK}", task)
+            workspace.write(f"{_FOLDER}/{relay.TASK}", description)
             with closing(Bridge(workspace.listen(f"{_FOLDER}/{relay.SOCKET}"), controller.answer)) as bridge:
                 self._write_files(workspace, bridge.token, max_tokens)
                 return workspace.run_until(

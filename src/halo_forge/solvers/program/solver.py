@@ -137,8 +137,8 @@ class _Player:
         record(controller.transcript)
         try:
             with self._workspaces.open(problem, WORKSPACE, {}, _OWN_COMMAND_S) as shell:
-                task, max_tokens = self._workspaces.task(problem), self._settings.of(problem).max_total_tokens
-                done = self._launcher.run(shell.workspace, task, max_tokens, controller)
+                max_tokens = self._settings.of(problem).max_total_tokens
+                done = self._launcher.run(shell.workspace, self._workspaces.describe(problem), max_tokens, controller)
                 ending = controller.ending(done)
                 answer = shell.answer()
         except JudgeError as error:

@@ -72,7 +72,7 @@ function duration(seconds) {
 }
 
 // A source has two functions:
-//   texts(problem): its task and its answers, or null if the report does not include them
+//   texts(problem): its stored texts and its answers, or null if the report does not include them
 //   search(text, isWanted): by problem id, true (all its samples match) or, by model, the indices of those that do
 
 function fileSource() {
@@ -85,7 +85,7 @@ function fileSource() {
     for (const problem of problems) {
       const content = await texts(problem);
       if (!isWanted()) break;
-      if (has(problem.id) || has(content?.task?.prompt)) {
+      if (has(problem.id) || has(content?.stored?.prompt)) {
         found.set(problem.id, true);
       } else if (content) {
         const matching = (answers) => answers.filter((answer) => searchedTexts(answer).some(has));

@@ -54,7 +54,7 @@ async function render() {
     const sample = sampleAt(problem, model, place.at[model]) ?? problem.samples[model][0];
     return { model, sample, answer: texts?.answers[model].find((answer) => answer.index === sample.index) };
   });
-  const parts = views.some((view) => view.answer?.episode) ? episodeParts(problem, views, texts.task) : sampleParts(problem, views, texts);
+  const parts = views.some((view) => view.answer?.episode) ? episodeParts(problem, views, texts.stored) : sampleParts(problem, views, texts);
   const scrolled = dialog.scrollTop;
   const followsEnd = scrolled > 0 && scrolled + dialog.clientHeight >= dialog.scrollHeight - 4; // as tail -f does
   keepingFocus(dialog, () => dialog.replaceChildren(heading(problem, place), ...parts));
@@ -62,12 +62,12 @@ async function render() {
 }
 
 function sampleParts(problem, views, texts) {
-  const task = texts?.task;
+  const stored = texts?.stored;
   return [
-    ...(task ? [promptPart(task, problem.language, !task.original), ...testParts(task, problem.language)] : []),
+    ...(stored ? [promptPart(stored, problem.language, !stored.original), ...testParts(stored, problem.language)] : []),
     texts ? "" : make("p", { class: "note" }, "The texts of this problem are not in this file."),
-    make("div", { class: "columns" }, task?.original ? originalColumn(task.original, problem.language) : "",
-      ...views.map((view) => column(problem, view, task))),
+    make("div", { class: "columns" }, stored?.original ? originalColumn(stored.original, problem.language) : "",
+      ...views.map((view) => column(problem, view, stored))),
   ];
 }
 
@@ -94,35 +94,35 @@ function heading(problem, place) {
     make("div", { class: "buttons" }, hasEpisodes ? lastStep : "", go(-1, "Previous", "back"), go(1, "Next", "on"), close));
 }
 
-function promptPart(task, language, isOpen) {
-  return make("details", { open: isOpen }, make("summary", {}, "Prompt"), box("Prompt", answerNodes(task.prompt, language ?? "", false)));
+function promptPart(stored, language, isOpen) {
+  return make("details", { open: isOpen }, make("summary", {}, "Prompt"), box("Prompt", answerNodes(stored.prompt, language ?? "", false)));
 }
 
-function testParts(task, language) {
+function testParts(stored, language) {
   const parts = [];
-  if (task.tests) {
-    const tests = task.tests.startsWith("diff --git ") ? patchBox(task.tests, "Tests") : box("Tests", coloured(task.tests, language ?? ""));
+  if (stored.tests) {
+    const tests = stored.tests.startsWith("diff --git ") ? patchBox(stored.tests, "Tests") : box("Tests", coloured(stored.tests, language ?? ""));
     parts.push(make("details", {}, make("summary", {}, "Tests"), tests));
   }
-  if (task.cases.length || task.casesLeftOut) parts.push(casesPart(task));
+  if (stored.cases.length || stored.casesLeftOut) parts.push(casesPart(stored));
   return parts;
 }
 
-function casesPart(task) {
-  const part = make("details", {}, make("summary", {}, counted(task.cases.length + task.casesLeftOut, "case") + ": input and expected output"));
-  task.cases.forEach(([stdin, expected], i) => {
+function casesPart(stored) {
+  const part = make("details", {}, make("summary", {}, counted(stored.cases.length + stored.casesLeftOut, "case") + ": input and expected output"));
+  stored.cases.forEach(([stdin, expected], i) => {
     if (stdin) part.append(make("h4", {}, `Case ${i + 1}, input`), plainBox(`Input of case ${i + 1}`, stdin));
     part.append(make("h4", {}, `Case ${i + 1}, expected output`), plainBox(`Expected output of case ${i + 1}`, expected));
   });
-  if (task.casesLeftOut) part.append(make("p", { class: "note" }, counted(task.casesLeftOut, "more case") + " not kept."));
+  if (stored.casesLeftOut) part.append(make("p", { class: "note" }, counted(stored.casesLeftOut, "more case") + " not kept."));
   return part;
 }
 
-function column(problem, { model, sample, answer }, task) {
+function column(problem, { model, sample, answer }, stored) {
   const part = make("section", { class: "column", "aria-label": index.models[model] },
     modelHeading(problem, model), picker(problem.samples[model], model, sample));
-  if (answer?.later) part.append(conversation([answer, ...answer.later], task, problem.language));
-  else part.append(outcomeLine(sample.letter), ...(answer ? answerParts(answer, task, problem.language) : []));
+  if (answer?.later) part.append(conversation([answer, ...answer.later], stored, problem.language));
+  else part.append(outcomeLine(sample.letter), ...(answer ? answerParts(answer, stored, problem.language) : []));
   return part;
 }
 
@@ -136,7 +136,7 @@ function outcomeLine(letter, words = wordsOf(letter)) {
 }
 
 /** The tries of a sample in their order, with what the model was told between them and what it then changed. */
-function conversation(tries, task, language) {
+function conversation(tries, stored, language) {
   const list = make("ol", { class: "conversation", "aria-label": "Tries" });
   tries.forEach((answer, i) => {
     const turn = make("li", {}, make("h4", { class: "speaker" }, `Try ${i + 1}`), outcomeLine(answer.letter), facts(answer));
@@ -149,7 +149,7 @@ function conversation(tries, task, language) {
         : make("div", {}, make("h4", {}, words), diffBox(tries[i - 1].text, answer.text, words)));
     }
     turn.append(i ? make("details", {}, make("summary", {}, "The whole answer"), text) : text);
-    const judged = verdictParts(answer, task);
+    const judged = verdictParts(answer, stored);
     if (judged.length) turn.append(make("details", {}, make("summary", {}, "The verdict in full"), ...judged));
     list.append(turn);
   });
@@ -175,17 +175,17 @@ function picker(samples, model, sample) {
   return make("div", { class: "picker" }, step(-1, "Previous", "‹"), select, step(1, "Next", "›"));
 }
 
-function answerParts(answer, task, language) {
+function answerParts(answer, stored, language) {
   const title = { completion: "Answer (continues where the prompt ends)", patch: "Patch" }[answer.form] ?? "Answer";
   const text = [answer.reasoning ? folded("Thinking", answer.reasoning) : "", make("h4", {}, title), answerBox(answer, language)];
-  const judged = [facts(answer), ...verdictParts(answer, task)];
-  return task?.original ? [...text, ...judged] : [...judged, ...text];
+  const judged = [facts(answer), ...verdictParts(answer, stored)];
+  return stored?.original ? [...text, ...judged] : [...judged, ...text];
 }
 
-function verdictParts(answer, task) {
+function verdictParts(answer, stored) {
   const parts = [];
   if (answer.detail) parts.push(make("h4", {}, "Details of the verdict"), plainBox("Messages", answer.detail));
-  if (answer.stdout !== undefined) parts.push(...outputParts(answer, task));
+  if (answer.stdout !== undefined) parts.push(...outputParts(answer, stored));
   return parts;
 }
 
@@ -195,12 +195,12 @@ function answerBox(answer, language) {
   return nodes.length ? box("Answer", nodes, "code") : make("p", { class: "note" }, "The answer is empty.");
 }
 
-function outputParts(answer, task) {
-  const found = task && task.cases[answer.case - 1];
+function outputParts(answer, stored) {
+  const found = stored && stored.cases[answer.case - 1];
   if (!found) {
     return [make("h4", {}, `Printed in case ${answer.case} (what was expected is not kept)`), plainBox("Standard output", answer.stdout)];
   }
-  const many = task.cases.length + task.casesLeftOut > 1;
+  const many = stored.cases.length + stored.casesLeftOut > 1;
   const words = "Output: − expected, + printed" + (many ? `, in case ${answer.case}` : "");
   return [make("h4", {}, words), diffBox(found[1], answer.stdout)];
 }

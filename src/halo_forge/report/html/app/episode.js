@@ -10,18 +10,18 @@ const stepId = (model, number) => `step-${model}-${number}`;
 const stepLink = (model, step, ...content) => make("a", { href: linkTo({ ...shown, model, step }) }, ...content);
 
 /** `views` has the model, the sample and the answer for each column. */
-function episodeParts(problem, views, task) {
+function episodeParts(problem, views, stored) {
   const played = views.filter((view) => view.answer?.episode);
   const changes = views.filter((view) => view.answer && (view.answer.text || !view.answer.episode || view.answer.episode.ending));
-  const reference = referenceColumn(task, problem.language);
+  const reference = referenceColumn(stored, problem.language);
   return [
-    make("div", { class: "columns" }, ...views.map((view) => verdictColumn(problem, view, task))),
+    make("div", { class: "columns" }, ...views.map((view) => verdictColumn(problem, view, stored))),
     make("div", { class: "columns" }, ...changes.map((view) => changeColumn(view, problem.language)), changes.length ? reference : ""),
-    make("div", { class: "columns" }, ...played.map((view) => stepsColumn(view, task, problem.language))),
+    make("div", { class: "columns" }, ...played.map((view) => stepsColumn(view, stored, problem.language))),
   ];
 }
 
-function verdictColumn(problem, { model, sample, answer }, task) {
+function verdictColumn(problem, { model, sample, answer }, stored) {
   const samples = problem.samples[model];
   const letter = answer?.letter ?? sample.letter;
   const part = make("section", { class: "column", "aria-label": index.models[model] },
@@ -30,7 +30,7 @@ function verdictColumn(problem, { model, sample, answer }, task) {
     outcomeLine(letter, answer?.episode && letter === "N" ? "no editable file was changed" : undefined));
   if (answer?.episode) part.append(episodeFigures(answer), ...factLines(model, answer.episode), matchLine(model, answer.episode));
   else if (answer) part.append(facts(answer));
-  if (answer) part.append(...verdictParts(answer, task));
+  if (answer) part.append(...verdictParts(answer, stored));
   return part;
 }
 
@@ -78,15 +78,15 @@ function changeColumn({ model, answer }, language) {
   return make("section", { class: "column" }, titleFor(model, title), answerBox(answer, language));
 }
 
-function referenceColumn(task, language) {
-  if (task?.original) return originalColumn(task.original, language);
-  if (!task?.reference) return "";
-  const isPatch = task.reference.startsWith("diff --git ");
-  const content = isPatch ? patchBox(task.reference, "Reference") : box("Reference", answerNodes(task.reference, language ?? "", true));
+function referenceColumn(stored, language) {
+  if (stored?.original) return originalColumn(stored.original, language);
+  if (!stored?.reference) return "";
+  const isPatch = stored.reference.startsWith("diff --git ");
+  const content = isPatch ? patchBox(stored.reference, "Reference") : box("Reference", answerNodes(stored.reference, language ?? "", true));
   return make("section", { class: "column" }, make("h3", {}, "Reference"), content);
 }
 
-function stepsColumn({ model, answer }, task, language) {
+function stepsColumn({ model, answer }, stored, language) {
   const { system, task: request, steps, firstSteps } = answer.episode;
   const once = (name, content, draw) => {
     const key = `${model}/${answer.index}/${name}`;
@@ -97,8 +97,8 @@ function stepsColumn({ model, answer }, task, language) {
   // The first two messages are stored when the episode ends. Until then, the problem's prompt stands in for them.
   const start = once("start", request, () => make("li", { class: "start" },
     system ? folded("System message", system) : "",
-    request ? folded("Task", request) : task ? promptPart(task, language, false) : "",
-    ...(task ? testParts(task, language) : [])));
+    request ? folded("Task", request) : stored ? promptPart(stored, language, false) : "",
+    ...(stored ? testParts(stored, language) : [])));
   const drawn = steps.map((step, at) => {
     const tags = Object.keys(firstSteps).filter((fact) => firstSteps[fact] === at + 1);
     const isRunning = answer.letter === "P" && at === steps.length - 1 && step.calls.some((call) => call.output === null);
