@@ -1,4 +1,11 @@
-"""Opens a run on disk, and decides whether the stored run can be resumed with the current settings."""
+"""Opens a run on disk, and decides whether the stored run can be resumed with the current settings.
+
+A run's *identity* is its stored settings (`halo_forge.runs.identity`). Three questions are asked in turn:
+
+1. Would the current settings generate the same texts? If not, it is a different run.
+2. Would they give the same verdicts? If not, the texts have to be judged again.
+3. Do they add problems or samples? Then the identity grows.
+"""
 
 from __future__ import annotations
 
@@ -36,13 +43,13 @@ def open_run(
     problems: ProblemSet,
     on_verdict: OnVerdict,
     listener: Listener,
-    others: tuple[str, ...] = (),
+    other_differences: tuple[str, ...] = (),
 ) -> RunStore:
     """Start the run whose result file is `output`, or resume it.
 
     Args:
         problems: the problems as they are judged now.
-        others: further differences that make the stored run a different one.
+        other_differences: what the caller has found that makes the stored run a different one.
 
     Raises:
         StoreError: `output` belongs to a run with other settings, or cannot be written.
@@ -51,22 +58,20 @@ def open_run(
     with store_errors(output):
         files.refuse_other_kinds()
         stored = None if spec.fresh else read_identity(files)
-        earlier = None if spec.fresh else earlier_problems(files, stored, problems, spec)
+        resumption = _Resumption(spec, earlier_problems(files, stored, problems, spec), other_differences)
     continues = continuing.raises_limit(stored, spec)
-    is_corrected = earlier is not None and earlier.are_corrected
-    rejudge = spec.rejudge or is_corrected
     store = RunStore.open(
         output,
         identity,
-        fresh=spec.fresh or (is_corrected and spec.samples_file is not None),  # the file has the texts
-        rejudge=rejudge,
-        renamed={} if earlier is None else earlier.renamed,
+        fresh=spec.fresh or (resumption.corrects_problems and spec.samples_file is not None),  # the file has the texts
+        rejudge=resumption.rejudges,
+        renamed={} if resumption.earlier is None else resumption.earlier.renamed,
         retry_refused=spec.retry_refused,
         continues=continuing.ended_at_limit if continues else None,
         on_verdict=on_verdict,
-        reconcile=_Reconcile(earlier, rejudge, others, spec),
+        reconcile=resumption.reconcile,
     )
-    if is_corrected:
+    if resumption.corrects_problems:
         listener(Note("note: this version reads the problems differently, so the stored samples are judged again"))
     if continues:
         limits = f"from {continuing.step_limit(stored)} to {spec.max_steps}"
@@ -75,82 +80,116 @@ def open_run(
 
 
 def check_resumable(
-    output: Path, identity: JSONObject, spec: RunSpec, problems: ProblemSet, others: tuple[str, ...] = ()
+    output: Path, identity: JSONObject, spec: RunSpec, problems: ProblemSet, other_differences: tuple[str, ...] = ()
 ) -> None:
     """Raise the error that `open_run` would raise for a stored run with other settings. Nothing is written."""
     if spec.fresh:
         return
     files = RunFiles.of(output)
     with store_errors(output):
-        earlier = earlier_problems(files, read_identity(files), problems, spec)
-        rejudge = spec.rejudge or (earlier is not None and earlier.are_corrected)
-        resumed_identity(files, json.loads(encode_document(identity)), _Reconcile(earlier, rejudge, others, spec))
+        resumption = _Resumption(spec, earlier_problems(files, read_identity(files), problems, spec), other_differences)
+        as_stored = json.loads(encode_document(identity))  # with lists instead of tuples
+        resumed_identity(files, as_stored, resumption.reconcile)
+
+
+_Hashes = dict[str, dict[str, str]]
+"""The hashes of a run's problems, as `halo_forge.runs.identity.problem_hashes` returns them."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Reconcile:
-    """Decides whether a stored run can be resumed; see `halo_forge.store.identity.Reconcile`.
+class _Resumption:
+    """The request to resume a stored run.
 
     Attributes:
         earlier: the stored problems, if an earlier version stored them.
-        rejudge: whether every text gets a new verdict. The settings that decide verdicts may then differ.
     """
 
-    earlier: EarlierProblems | None
-    rejudge: bool
-    others: tuple[str, ...]
     spec: RunSpec
+    earlier: EarlierProblems | None
+    other_differences: tuple[str, ...]
 
-    def __call__(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
-        """The identity under which the run continues: the stored one, unless problems, samples or steps are added."""
-        kept = (files.samples, files.generated, files.steps, files.result, files.trackers)
-        if not any(path.exists() and path.stat().st_size for path in kept):
-            return requested  # the run ended before its first sample, for example because a server refused an option
-        if not continuing.raises_limit(stored, self.spec):
-            return self._resumed(files, stored, requested)
-        identity = self._resumed(files, continuing.with_limit(stored, self.spec.max_steps), requested)
-        continuing.check_continuable(files, stored, requested)
-        return identity
+    @property
+    def corrects_problems(self) -> bool:
+        """Whether this version reads the problems differently from the one that stored the run."""
+        return self.earlier is not None and self.earlier.are_corrected
 
-    def _resumed(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
-        problems = requested["problems"]
-        known = self._stored_hashes(stored)
-        if known is None:
-            others = ["other problems; if only their tests changed, --rejudge keeps the texts"]
+    @property
+    def rejudges(self) -> bool:
+        """Whether every text gets a new verdict. The settings that decide verdicts may then differ."""
+        return self.spec.rejudge or self.corrects_problems
+
+    def reconcile(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
+        """The identity under which the run continues; see `halo_forge.store.identity.Reconcile`."""
+        if _is_empty(files):
+            return requested
+        raises_limit = continuing.raises_limit(stored, self.spec)
+        allowed = continuing.with_limit(stored, self.spec.max_steps) if raises_limit else stored
+        hashes = self._check_same_texts(files, allowed, requested)
+        has_other_judging = self._check_same_verdicts(files, allowed, requested, hashes)
+        if raises_limit:
+            continuing.check_continuable(files, stored, requested)
+
+        adds_problems = not requested["problems"]["hashes"].keys() <= hashes["hashes"].keys()
+        adds_samples = requested.get("samples_file") != stored.get("samples_file")
+        if not (adds_problems or adds_samples or self.rejudges):
+            return allowed
+        return self._grown(allowed, requested, hashes, has_other_judging=has_other_judging)
+
+    def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> _Hashes:
+        """Raise `StoreError` if the stored texts do not answer what is asked now. Returns the stored hashes."""
+        hashes = self._stored_hashes(stored)
+        if hashes is None:
+            found = ["other problems; if only their tests changed, --rejudge keeps the texts"]
         else:
-            others = _changed("prompt or sampling", known["prompts"], problems["prompts"])
-        others += [*self.others, *differences(generation_settings(stored), generation_settings(requested))]
-        judging = judging_differences(stored, requested)
-        if others or known is None:
-            raise different_run(files, [*others, *judging])
-        judging += _changed("tests", known["hashes"], problems["hashes"])
-        if judging and not self.rejudge:
-            what = f"the run of {files.run} was judged with other settings ({summarized(judging)})"
-            if "samples_file" in requested:
-                raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
-            raise JudgedDifferently(
-                f"{what}; start over with --fresh, or judge its texts again with --rejudge, which costs no token"
-            )
-        has_problems = problems["hashes"].keys() <= known["hashes"].keys()
-        if has_problems and not self.rejudge and requested.get("samples_file") == stored.get("samples_file"):
-            return stored
+            found = _changed("prompt or sampling", hashes["prompts"], requested["problems"]["prompts"])
+        found += self.other_differences
+        found += differences(generation_settings(stored), generation_settings(requested))
+        if found or hashes is None:
+            raise different_run(files, [*found, *judging_differences(stored, requested)])
+        return hashes
+
+    def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: _Hashes) -> bool:
+        """Raise `StoreError` if verdicts of other settings would be kept. Returns whether those settings differ."""
+        found = judging_differences(stored, requested)
+        found += _changed("tests", hashes["hashes"], requested["problems"]["hashes"])
+        if not found or self.rejudges:
+            return bool(found)
+        what = f"the run of {files.run} was judged with other settings ({summarized(found)})"
+        if "samples_file" in requested:
+            raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
+        raise JudgedDifferently(
+            f"{what}; start over with --fresh, or judge its texts again with --rejudge, which costs no token"
+        )
+
+    def _grown(
+        self, stored: JSONObject, requested: JSONObject, hashes: _Hashes, *, has_other_judging: bool
+    ) -> JSONObject:
+        """The requested identity, with what only the stored one knows about the samples that are kept."""
+        problems = requested["problems"]
         # Stored problems that are not requested now may still have the hashes that an earlier version gave them.
-        is_earlier = "format" in stored and not known["hashes"].keys() <= problems["hashes"].keys()
+        keeps_format = "format" in stored and not hashes["hashes"].keys() <= problems["hashes"].keys()
+        earlier_tools = {} if has_other_judging else as_object(stored.get("tools"))
         return {
             **requested,
             **({EARLIER_TIMES: stored[EARLIER_TIMES]} if EARLIER_TIMES in stored else {}),
-            "format": stored["format"] if is_earlier else FORMAT,
-            "model": stored.get("model"),
-            "sandbox": requested["sandbox"] if self.rejudge else stored["sandbox"],
-            "problems": {"name": problems["name"], **{key: {**known[key], **problems[key]} for key in known}},
-            "tools": requested["tools"] if judging else {**as_object(stored.get("tools")), **requested["tools"]},
+            "format": stored["format"] if keeps_format else FORMAT,
+            "model": stored.get("model"),  # lists the engine versions of all sessions
+            "sandbox": requested["sandbox"] if self.rejudges else stored["sandbox"],
+            "problems": {"name": problems["name"], **{kind: hashes[kind] | problems[kind] for kind in hashes}},
+            "tools": {**earlier_tools, **requested["tools"]},
         }
 
-    def _stored_hashes(self, stored: JSONObject) -> dict[str, dict[str, str]] | None:
-        """The `problem_hashes` of the run's problems; ``None`` if unknown, which counts as different."""
+    def _stored_hashes(self, stored: JSONObject) -> _Hashes | None:
+        """The hashes of the stored run's problems; ``None`` if they are unknown, which counts as different."""
         if self.earlier is not None:
             return self.earlier.hashes
-        return {name: dict(as_object(as_object(stored.get("problems")).get(name))) for name in ("hashes", "prompts")}
+        return {kind: dict(as_object(as_object(stored.get("problems")).get(kind))) for kind in ("hashes", "prompts")}
+
+
+def _is_empty(files: RunFiles) -> bool:
+    """Whether a run ended before its first sample, for example because a server refused an option."""
+    kept = (files.samples, files.generated, files.steps, files.result, files.trackers)
+    return not any(path.exists() and path.stat().st_size for path in kept)
 
 
 def _changed(what: str, stored: Mapping[str, str], requested: Mapping[str, str]) -> list[str]:
