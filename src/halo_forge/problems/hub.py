@@ -3,6 +3,7 @@
 A named benchmark (`halo_forge.problems.benchmarks`) says which files it consists of, and at which commit. For any other
 data set, `find` asks the hub when it is used for the first time, and remembers the answer. So the problems stay the
 same, and a set that was fetched once works without a network. The files are in the hub's own cache.
+`hub_layout` chooses them.
 
 Limits: the files have to be JSON, JSONL, CSV, Parquet or Arrow. Loading scripts are not run.
 """
@@ -15,15 +16,14 @@ import os
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
 from pathlib import Path
-from typing import Any
 
 from halo_forge._util.cache import cached_directory, free_bytes
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
 from halo_forge._util.hub_errors import hub_errors
 from halo_forge.errors import ProblemFileError, UserError, quote
 from halo_forge.problems.base import Format
+from halo_forge.problems.hub_layout import Layout
 from halo_forge.types import JSONObject
 
 _log = logging.getLogger(__name__)
@@ -34,8 +34,7 @@ _NAME = re.compile(
 _ENTRY = "files.json"
 _TIMEOUT_S = 20
 _LARGE_BYTES = 200_000_000  # a download of this size is announced
-_NO_DATA = frozenset({"dataset_infos", "dataset_info", "dataset_dict", "state"})  # what the library datasets writes
-_SPLITS = {"test": "test", "eval": "test", "validation": "validation", "valid": "validation", "dev": "validation"}
+_HOW_TO_FETCH_FEWER = "; --limit without --shuffle, --since or --until fetches only the first files"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,23 +63,29 @@ class HubSet:
         Args:
             reads_all: whether the caller is sure to read them all, so that the disk needs room for all files.
         """
-        before, is_checked = 0, False
-        for at, file in enumerate(self.files):
+        earlier_records = 0
+        for file, path in self._fetched_files(reads_all=reads_all):
+            source = Source(f"{self.repository}/{file}", ProblemFileError, columns)
+            in_file = 0
+            with open_file(path, source) as stream:
+                for record in read_records(stream, source):
+                    in_file = record.number
+                    record.number += earlier_records
+                    yield record
+            earlier_records += in_file
+
+    def _fetched_files(self, *, reads_all: bool) -> Iterator[tuple[str, str]]:
+        """Yield each file's name and its path in the hub's cache, and download it only then."""
+        are_all_checked = False
+        for position, file in enumerate(self.files):
             advice = "try again with a network, or give a file"
             with hub_errors(f"data set '{self.repository}'", ProblemFileError, advice):
                 if (path := self._cached(file)) is None:
-                    if not is_checked:
-                        self._check_download(self.files[at:] if reads_all else [file])
-                    is_checked = reads_all
+                    if not are_all_checked:
+                        self._check_download(self.files[position:] if reads_all else [file])
+                        are_all_checked = reads_all
                     path = self._download(file)
-            source = Source(f"{self.repository}/{file}", ProblemFileError, columns)
-            last = 0
-            with open_file(path, source) as stream:
-                for record in read_records(stream, source):
-                    last = record.number
-                    record.number += before
-                    yield record
-            before += last
+            yield file, path
 
     def _download(self, file: str, *, only_cached: bool = False) -> str:
         """The path of a file in the hub's cache."""
@@ -111,7 +116,7 @@ class HubSet:
         cache = Path(constants.HF_HUB_CACHE).absolute()
         free = free_bytes(cache)
         what = f"{needed / 1e9:.1f} GB of data set '{self.repository}'"
-        fewer = "; --limit without --shuffle, --since or --until fetches only the first files" * (len(missing) > 1)
+        fewer = _HOW_TO_FETCH_FEWER if len(missing) > 1 else ""
         if needed > free:
             raise ProblemFileError(
                 f"{what} have to be fetched, and {cache} has room for {free / 1e9:.1f} GB; make room, or set "
@@ -202,75 +207,5 @@ def _query_hub(repository: str, revision: str | None, parts: Sequence[str], name
     configs = card.get("configs")
     if named is not None and named.files is not None:
         configs = [{"data_files": [{"split": one, "path": named.files.format(split=one)} for one in ("train", "test")]}]
-    configurations = _configurations(configs, files)
-    usual = "test" if named is None else named.split
-    names_config = named is None or not named.configs or (bool(parts) and parts[0] in configurations)
-    choices = [parts] if named is None or names_config else _with_configs(named.configs, parts, configurations)
-    chosen = [file for choice in choices for file in _choose(repository, configurations, choice, usual)]
-    return {"revision": info.sha, "files": chosen}
-
-
-def _with_configs(
-    configs: Sequence[str], parts: Sequence[str], configurations: dict[str, dict[str, list[str]]]
-) -> list[list[str]]:
-    """One ``[CONFIG, SPLIT]`` choice per default configuration, or per configuration that has the named split."""
-    having = [name for name, splits in configurations.items() if parts and parts[0] in splits and name != "default"]
-    if len(configs) > 1 and having and not set(configs) <= set(having):
-        configs = having
-    return [[config, *parts] for config in configs]
-
-
-def _configurations(configs: Any, files: Sequence[str]) -> dict[str, dict[str, list[str]]]:
-    """The data files by configuration and split: as the data set's card lists them, or else by their names."""
-    data = [file for file in files if stem(file) != os.path.basename(file) and stem(file) not in _NO_DATA]
-    found = {}
-    for config in configs or [{}]:
-        listed = config.get("data_files")
-        if listed is None:
-            inside = [file for file in data if file.startswith(config.get("data_dir", ""))]
-            splits: dict[str, list[str]] = {}
-            for file in inside:
-                splits.setdefault(_split_of(file), []).append(file)
-        else:
-            if not isinstance(listed, list) or not all(isinstance(part, dict) for part in listed):
-                listed = [{"split": "train", "path": listed}]
-            splits = {part["split"]: _matching(part["path"], files) for part in listed}
-        found[config.get("config_name", "default")] = splits
-        if config.get("default"):
-            found["default"] = splits
-    return found
-
-
-def _split_of(file: str) -> str:
-    words = re.split(r"[^a-z]+", file.lower())
-    return next((_SPLITS[word] for word in words if word in _SPLITS), "train")
-
-
-def _matching(patterns: str | list[str], files: Sequence[str]) -> list[str]:
-    wanted = [patterns] if isinstance(patterns, str) else patterns
-    return [file for file in files if any(fnmatchcase(file, pattern) for pattern in wanted)]
-
-
-def _choose(
-    repository: str, configurations: dict[str, dict[str, list[str]]], parts: Sequence[str], usual_split: str
-) -> list[str]:
-    """The files that ``CONFIG``, ``SPLIT`` or ``CONFIG:SPLIT`` name."""
-    rest = list(parts)
-    config = rest.pop(0) if rest and rest[0] in configurations else _default_part("default", configurations, repository)
-    splits = configurations[config]
-    split = rest.pop(0) if rest else _default_part(usual_split, splits, ":".join([repository, *parts]))
-    if rest or split not in splits:
-        known = [f"{name}:{split}" for name, splits in configurations.items() for split in splits]
-        raise ProblemFileError(f"data set '{repository}' has no '{':'.join(parts)}'; there are: {', '.join(known)}")
-    if not splits[split]:
-        raise ProblemFileError(f"data set '{repository}' has no file of problems; choose another one, or give a file")
-    return splits[split]
-
-
-def _default_part(usual: str, names: dict[str, Any], what: str) -> str:
-    """Choose a configuration or split when the user names none: `usual` if it exists, or else the only one."""
-    if usual in names or len(names) == 1:
-        return usual if usual in names else next(iter(names))
-    if not names:
-        raise ProblemFileError(f"data set '{what}' has no file of problems; choose another one, or give a file")
-    raise ProblemFileError(f"data set '{what}' has several parts; add one: {', '.join(f'{what}:{n}' for n in names)}")
+    usual_configs, usual_split = ((), "test") if named is None else (named.configs, named.split)
+    return {"revision": info.sha, "files": Layout(repository, files, configs).choose(parts, usual_configs, usual_split)}
