@@ -10,7 +10,8 @@ import shutil
 import statistics
 import threading
 from collections.abc import Sequence
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -27,10 +28,11 @@ from halo_forge.store.files import RunFiles, atomic_write, store_errors
 from halo_forge.types import Problem
 
 _IDS = "problems.txt"
+_LATER_LOOKS = {"fresh": False, "rejudge": False, "retry_refused": False}  # or each look would redo the one before it
 
 
 @dataclass(slots=True)
-class Sampled:
+class SampledModel:
     """A model that is sampled for each interim analysis, in a child process so that its memory is freed after.
 
     Attributes:
@@ -43,37 +45,43 @@ class Sampled:
     listener: Listener
     cancel: threading.Event
     earlier: Sequence[Path] = ()
+    _has_run: bool = field(default=False, init=False)
 
     def result(self, ids: Sequence[str], samples: int) -> Result:
         """The result of this many samples of these problems. Only missing samples are generated."""
-        output = Path(str(self.spec.output))
-        with store_errors(output):
-            output.parent.mkdir(parents=True, exist_ok=True)
-            atomic_write(output.with_name(_IDS), (f"{name}\n".encode() for name in ids))
-        look = self.spec.given() | {"only": output.with_name(_IDS), "samples": samples}
-        only_once = {"fresh": False, "rejudge": False, "retry_refused": False}  # these apply to the first run only
-        self.spec = self.spec.model_copy(update=only_once)
-        earlier, self.earlier = self.earlier, ()
-        reused = None if look.get("fresh") else _copy_earlier_run(earlier, RunFiles.of(output))
-        if reused is None:
-            return self._execute(look)
+        files = RunFiles.of(Path(str(self.spec.output)))
+        only = files.result.with_name(_IDS)
+        with store_errors(files.result):
+            only.parent.mkdir(parents=True, exist_ok=True)
+            atomic_write(only, (f"{name}\n".encode() for name in ids))
+        settings = self.spec.given() | {"only": only, "samples": samples}
+        is_first, self._has_run = not self._has_run, True
+        if not is_first:
+            return self._execute(settings | _LATER_LOOKS)
+        reused = None if self.spec.fresh else _copy_earlier_run(self.earlier, files)
+        return self._execute(settings) if reused is None else self._resume_copy(settings, files, reused)
+
+    def _resume_copy(self, settings: dict[str, Any], copy: RunFiles, original: Path) -> Result:
+        """Resume the `copy` of an earlier run. If that turns out to be a different run, start a new one instead."""
         try:
-            try:
-                result = self._execute(look)
-                needs_new_verdicts = has_other_revision(result)
-            except JudgedDifferently:
-                needs_new_verdicts = True
-            if needs_new_verdicts:  # of the copy; the earlier run keeps its own
-                result = self._execute(look | {"rejudge": True})
+            result = self._with_current_verdicts(settings)
         except UserError as error:
-            for file in RunFiles.of(output).all():
+            for file in copy.all():
                 file.unlink(missing_ok=True)
             if not isinstance(error, StoreError):
                 raise
-            self.listener(Note(f"note: {quote_path(str(reused))} has other weights or settings, and is not used"))
-            return self._execute(look)
-        self.listener(Note(f"note: the samples of {quote_path(str(reused))} are used"))
+            self.listener(Note(f"note: {quote_path(str(original))} has other weights or settings, and is not used"))
+            return self._execute(settings)
+        self.listener(Note(f"note: the samples of {quote_path(str(original))} are used"))
         return result
+
+    def _with_current_verdicts(self, settings: dict[str, Any]) -> Result:
+        """Resume the run, and judge its texts again if other settings or another judge gave their verdicts."""
+        with suppress(JudgedDifferently):
+            result = self._execute(settings)
+            if not has_other_revision(result):
+                return result
+        return self._execute(settings | {"rejudge": True})
 
     def _execute(self, settings: dict[str, Any]) -> Result:
         return execute_in_child(RunSpec(**settings), self._forward_event, self.cancel)
@@ -100,7 +108,7 @@ def _copy_earlier_run(earlier: Sequence[Path], own: RunFiles) -> Path | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Stored:
+class StoredResult:
     """A stored result. Each interim analysis uses a random subset of its samples, as many as the other model has.
 
     With all of its samples, the paired test would be wrong: at a low rate, one sample is mostly below the mean of
@@ -135,7 +143,7 @@ class Stored:
 
     def result(self, ids: Sequence[str], samples: int) -> Result:
         """A result with `samples` random samples of each problem in `ids`. A larger number keeps the earlier draws."""
-        problems = {name: self._part(name, samples) for name in ids}
+        problems = {name: self._drawn_counts(name, samples) for name in ids}
         counts = [(count.n, count.c) for count in problems.values()]
         return Result(
             total=len(counts),
@@ -151,10 +159,11 @@ class Stored:
             name=self.name,
         )
 
-    def _part(self, name: str, samples: int) -> ProblemCount:
+    def _drawn_counts(self, name: str, samples: int) -> ProblemCount:
         assert self.whole.problems is not None
         count = self.whole.problems[name]
         order = list(range(count.n))
         random.Random(f"{self.seed}\0{name}".encode("utf-8", "surrogatepass")).shuffle(order)
         drawn = order[:samples]
-        return ProblemCount(n=len(drawn), c=sum(i < count.c for i in drawn), hash=count.hash, category=count.category)
+        passed = sum(number < count.c for number in drawn)  # a result has only counts, so the first `c` are the passes
+        return ProblemCount(n=len(drawn), c=passed, hash=count.hash, category=count.category)

@@ -24,7 +24,7 @@ from halo_forge.comparison.looks import Evidence, Look, Question, can_settle, ex
 from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.events import Listener, Note, Planned, without_plans
 from halo_forge.experiments.check import CheckRequest, check_in_child
-from halo_forge.experiments.contenders import Sampled, Stored
+from halo_forge.experiments.contenders import SampledModel, StoredResult
 from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.models.registry import find_model
 from halo_forge.plan import DryRun
@@ -44,7 +44,7 @@ from halo_forge.store.lines import encode_document
 
 DECISION_FILE = "decision.json"
 _LEAST_JUDGED = 0.9  # the share of a look's samples that has to have a verdict
-Contender = Sampled | Stored
+Contender = SampledModel | StoredResult
 
 
 def decide(
@@ -123,7 +123,9 @@ def _plan(
     first, last = looks[0], looks[-1]
     with id_file(ids) as only:
         of_last_look = {"only": only, "samples": last.samples}
-        specs = {side.name: RunSpec(**side.spec.given() | of_last_look) for side in sides if isinstance(side, Sampled)}
+        specs = {
+            side.name: RunSpec(**side.spec.given() | of_last_look) for side in sides if isinstance(side, SampledModel)
+        }
         if not dry_run:
             return unopened_plan(specs, last.alpha, cancel)
         plan = check_in_child(CheckRequest(specs, last.alpha, dry_run), listener, cancel).plan
@@ -166,12 +168,14 @@ def _prepare(
             if has_other_revision(one):  # said before any token is paid for; the decision says how to judge it again
                 judged = f"the verdicts of {name} come from {judges_in_words(one)}"
                 listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
-            sides.append(stored := Stored(name, one, output, seed))
+            sides.append(stored := StoredResult(name, one, output, seed))
             problems = stored.shared_problems(problems)
         else:
             named = {"model_name": name} if settings.model_name or callable(one.model) else {}
             run = RunSpec(**one.given() | named, output=output)
-            sides.append(Sampled(name, run, without_plans(listener), cancel, _earlier_runs(name, problem_set.name)))
+            sides.append(
+                SampledModel(name, run, without_plans(listener), cancel, _earlier_runs(name, problem_set.name))
+            )
     if not problems:
         raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")
     if left := len(problem_set.problems) - len(problems):
@@ -258,7 +262,7 @@ def _check_stored(result: Result, other: RunSpec, output: Path) -> None:
 def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener: Listener) -> int:
     most = DEFAULT_SAMPLES if settings.max_samples is None else settings.max_samples
     for side in sides:
-        if isinstance(side, Stored) and side.samples_each < most:
+        if isinstance(side, StoredResult) and side.samples_each < most:
             most = side.samples_each
             listener(Note(f"note: {side.name} has {pluralise(most, 'sample')} a problem, so the other gets no more"))
     is_greedy = settings.sampling_settings().temperature == 0  # all samples would be the same
