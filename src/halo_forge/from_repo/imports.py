@@ -2,65 +2,107 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
 
 from halo_forge.from_repo.modules import Definition, Function, Module
 
 _DEEPEST_REEXPORT = 4
 _CONSTRUCTORS = ("__init__", "__new__")  # a base class's docstring does not say what these add
+_PUBLIC_SPECIAL_METHODS = ("__init__", "__call__")
+
+Modules = Mapping[str, Module]
+"""A project's modules, by their dotted names."""
 
 
-def resolve(
-    importer: Module, source: str, name: str | None, by_name: Mapping[str, Module], depth: int = 0
-) -> Iterator[tuple[Module, Definition, bool]]:
-    """Yield each definition that an import provides, with its module and whether the whole module was imported."""
-    if level := len(source) - len(source.lstrip(".")):
-        own = importer.name.split(".") + ["__init__"] * importer.path.endswith("__init__.py")
-        source = ".".join(filter(None, [*own[:-level], source[level:]]))
-    if f"{source}.{name}" in by_name and name not in _names(by_name.get(source)):
+class Imported(NamedTuple):
+    """A definition that an import provides.
+
+    Attributes:
+        with_whole_module: whether the import names its module or ``*``, and not the definition itself.
+    """
+
+    module: Module
+    definition: Definition
+    with_whole_module: bool
+
+
+def resolve(importer: Module, source: str, name: str | None, modules: Modules, depth: int = 0) -> Iterator[Imported]:
+    """Yield what ``from source import name`` in `importer` provides, or ``import source`` if there is no `name`.
+
+    A class comes with its public members.
+    """
+    source = _absolute(source, importer)
+    is_submodule = f"{source}.{name}" in modules and not _defines(modules.get(source), name)
+    if is_submodule:
         source, name = f"{source}.{name}", None
-    if (module := by_name.get(source)) is None:
+    if (module := modules.get(source)) is None:  # not of this project
         return
+
     is_whole = name in (None, "*")
-    named = (one for one in module.definitions if is_whole or one.name.partition(".")[0] == name)
-    yield from ((module, one, is_whole) for one in _public(named, name))
-    if not is_whole and name not in _names(module) and depth < _DEEPEST_REEXPORT:
-        for one in module.imports:
-            if one.name in (name, "*"):
-                yield from resolve(module, one.module, name, by_name, depth + 1)
+    for definition in module.definitions:
+        top_name = definition.name.partition(".")[0]
+        if (is_whole or top_name == name) and _is_public(definition, name):
+            yield Imported(module, definition, is_whole)
+
+    # A module that lacks the name may have imported it itself.
+    if not is_whole and not _defines(module, name) and depth < _DEEPEST_REEXPORT:
+        for statement in module.imports:
+            if statement.name in (name, "*"):
+                yield from resolve(module, statement.module, name, modules, depth + 1)
 
 
-def _names(module: Module | None) -> set[str]:
-    return set() if module is None else {one.name for one in module.definitions}
+def _absolute(source: str, importer: Module) -> str:
+    """The dotted name of a module that `importer` may name relatively, as in ``..utils``."""
+    dots = len(source) - len(source.lstrip("."))
+    if not dots:
+        return source
+    importer_path = importer.name.split(".")
+    if importer.path.endswith("__init__.py"):  # there, one dot means the package itself
+        importer_path.append("__init__")
+    return ".".join(filter(None, [*importer_path[:-dots], source[dots:]]))
 
 
-def _public(definitions: Iterable[Definition], imported: str | None) -> Iterator[Definition]:
-    for one in definitions:
-        if all(not part.startswith("_") or part in (imported, "__init__", "__call__") for part in one.name.split(".")):
-            yield one
+def _defines(module: Module | None, name: str | None) -> bool:
+    return module is not None and any(definition.name == name for definition in module.definitions)
 
 
-def documented_base(function: Function, by_name: Mapping[str, Module]) -> tuple[Module, Definition] | None:
+def _is_public(definition: Definition, imported_name: str | None) -> bool:
+    """Whether no part of its qualified name is private. A name that is imported explicitly counts as public."""
+    allowed = (imported_name, *_PUBLIC_SPECIAL_METHODS)
+    return all(not part.startswith("_") or part in allowed for part in definition.name.split("."))
+
+
+def documented_base(function: Function, modules: Modules) -> tuple[Module, Definition] | None:
     """For a method without a docstring, the nearest overridden method that has one, with its module."""
-    owner, _, method = function.definition.name.rpartition(".")
-    if function.definition.summary or method in _CONSTRUCTORS:
+    class_name, _, method_name = function.definition.name.rpartition(".")
+    if function.definition.summary or method_name in _CONSTRUCTORS:
         return None
-    classes = [(function.module, one) for one in function.module.definitions if one.name == owner]
-    for module, cls in classes:  # the loop appends the base classes to this list
-        for one in module.definitions:
-            if one.name == f"{cls.name}.{method}" and one.summary:
-                return module, one
-        classes += [base for name in cls.bases for base in _classes(module, name, by_name) if base not in classes]
+    for module, cls in _with_ancestors(function.module, class_name, modules):
+        for definition in module.definitions:
+            if definition.name == f"{cls.name}.{method_name}" and definition.summary:
+                return module, definition
     return None
 
 
-def _classes(module: Module, written: str, by_name: Mapping[str, Module]) -> list[tuple[Module, Definition]]:
-    """The classes that a base such as ``Storage`` or ``storages.Storage`` may name."""
+def _with_ancestors(module: Module, class_name: str, modules: Modules) -> Iterator[tuple[Module, Definition]]:
+    """Yield a class and then its ancestors in the project, breadth first."""
+    queue = [(module, definition) for definition in module.definitions if definition.name == class_name]
+    for its_module, cls in queue:  # the list grows meanwhile
+        yield its_module, cls
+        bases = (base for written in cls.bases for base in _classes_named(written, its_module, modules))
+        queue += [base for base in bases if base not in queue]
+
+
+def _classes_named(written: str, module: Module, modules: Modules) -> list[tuple[Module, Definition]]:
+    """The classes that a base such as ``Storage`` or ``storages.Storage`` may mean in `module`."""
     prefix, _, name = written.rpartition(".")
-    found = [(module, one) for one in module.definitions if one.name == written]
-    for one in module.imports:
-        if not prefix and one.name in (name, "*"):
-            found += [part[:2] for part in resolve(module, one.module, name, by_name)]
-        elif prefix == (one.name or one.module):
-            found += [part[:2] for part in resolve(module, one.module, one.name, by_name)]
-    return [(its, one) for its, one in found if one.kind == "class" and one.name in (name, written)]
+    imported: list[Imported] = []
+    for statement in module.imports:
+        if not prefix and statement.name in (name, "*"):
+            imported += resolve(module, statement.module, name, modules)
+        elif prefix == (statement.name or statement.module):
+            imported += resolve(module, statement.module, statement.name, modules)
+    candidates = [(module, definition) for definition in module.definitions if definition.name == written]
+    candidates += [(one.module, one.definition) for one in imported]
+    return [(its_module, one) for its_module, one in candidates if one.kind == "class" and one.name in (name, written)]

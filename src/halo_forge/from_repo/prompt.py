@@ -160,6 +160,6 @@ def _imported_definitions(function: Function, by_name: Mapping[str, Module]) -> 
     # The imports in the body would reveal the solution.
     imports = [one for one in module.imports if not target.docstring < one.line <= target.last]
     found = [part for one in imports for part in resolve(module, one.module, one.name, by_name)]
-    found.sort(key=lambda part: part[2])  # whether the whole module was imported
+    found.sort(key=lambda part: part.with_whole_module)
     unique = {(source.path, one.first): (source, one) for source, one, _ in found if source is not module}
     return list(unique.values())
