@@ -1,8 +1,12 @@
-"""The server of a zygote: an isolated fork that outlives jobs and takes part in many of them.
+"""The zygote's handle on its server: an isolated fork that outlives jobs, and takes part in many of them.
 
-For each job the server gets the descriptors that the job's arguments would name, and a pipe from and to the job's fork.
-The job is over when the server says so. This module only connects to the server, exchanges messages with it and stops
-it. It does not know what work the server does.
+The only server is Python's tester (`halo_forge.verifiers.inside.serving`), but nothing here knows what it does. For
+each job, these messages cross its control socket:
+
+1. To the server: the job's CPU time limit, with the job's named descriptors and two pipes to the job's fork.
+2. From the server, any number of times: ``SECONDS``. It asks how the fork has ended, and waits that long for it.
+   The reply is the exit code or minus the signal, or is empty if the fork still runs.
+3. From the server: ``CPU_MICROSECONDS more``, or ``CPU_MICROSECONDS last`` if it takes no further job. The job is over.
 """
 
 from __future__ import annotations
@@ -23,13 +27,12 @@ if TYPE_CHECKING:
 
     Exit: TypeAlias = tuple[int, int, int]  # exit code or minus the signal, CPU microseconds, peak memory in KiB
 
-_MAX_ANSWER_BYTES = 64
+_MAX_MESSAGE_BYTES = 64
 SIGKILL = 9  # the signal module would create enum members
-_FIXED = 2  # the items of a `Job` from this index on are fixed for a server: capacity of /tmp, server, settings
 
 
 class Server:
-    """The zygote's handle on its running server, a fork that takes part in many jobs.
+    """A running server.
 
     Attributes:
         pid: its process id.
@@ -38,18 +41,20 @@ class Server:
     """
 
     def __init__(self, pid: int, first: int, control: Socket, job: Job) -> None:
+        """`first` is the idle process 1 of the server's namespace, or 0 if there is none. `job` has started it."""
         self.pid = pid
         self.control = control
         self.alive = True
         self._first = first
-        self._fixed = job[_FIXED:]
-        self._cpu_limit = b"%d" % max((soft for which, soft, _ in job[-1][0] if which == RLIMIT_CPU), default=0)
-        self._used_us = 0
-        self._answer: list[bytes] = []
+        self._surroundings = _surroundings(job)
+        self._cpu_limit = b"%d" % _cpu_limit(job)
+        self._reported_us = 0  # its CPU time in all finished jobs
+        self._message: list[bytes] = []  # the words of its latest message; none if it has ended
 
     def serves(self, job: Job) -> bool:
         """Whether the server can take part in `job`: it is still running and was started with the same limits."""
-        return job[_FIXED:] == self._fixed and not readable(self.control.fileno())
+        has_ended = readable(self.control.fileno())  # between jobs, it sends nothing
+        return _surroundings(job) == self._surroundings and not has_ended
 
     def connect(self, fds: list[int]) -> list[int]:
         """Pass a job to the server, with its CPU time limit. Returns the descriptors for the job's fork.
@@ -72,15 +77,13 @@ class Server:
     def asks(self) -> bool:
         """Receive the next message. Returns whether the server asks how the job's fork ended.
 
-        Otherwise the job is over, or the server has ended. A question holds the number of seconds to wait for the
-        answer. The message at the end of a job holds the CPU time used, in microseconds, and whether the server
-        continues.
+        Otherwise the job is over, or the server has ended.
         """
         try:
-            self._answer = self.control.recv(_MAX_ANSWER_BYTES).split()
+            self._message = self.control.recv(_MAX_MESSAGE_BYTES).split()
         except OSError:
-            self._answer = []
-        return len(self._answer) == 1
+            self._message = []
+        return len(self._message) == 1
 
     def answer(self, pid: int, ready: Callable[[tuple[int, ...], float], list[int]]) -> bool:
         """Tell the server how the job's fork ended, if it ends in time.
@@ -90,8 +93,9 @@ class Server:
         Args:
             ready: waits for descriptors, for at most the given number of seconds.
         """
+        (wait_s,) = self._message
         process = pidfd_open(pid)
-        ended = bool(ready((process,), float(self._answer[0])))
+        ended = bool(ready((process,), float(wait_s)))
         os.close(process)
         status = b""
         if ended and (found := os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)):
@@ -107,15 +111,15 @@ class Server:
 
         The status is 0 if the server reported the end of the job. If the server itself has ended, it is the server's.
         """
-        _, cpu_us, peak_kb = fork
-        if self._answer:
-            used_us = int(self._answer[0])
-            self._used_us += used_us
-            if self._answer[1] == b"last":
-                self.close()
-            return 0, cpu_us + used_us, peak_kb
-        status, own_us, _ = self.close()
-        return status, cpu_us + own_us - self._used_us, peak_kb
+        _, fork_us, peak_kb = fork
+        if not self._message:
+            status, lifetime_us, _ = self.close()
+            return status, fork_us + lifetime_us - self._reported_us, peak_kb
+        server_us, is_last = int(self._message[0]), self._message[1] == b"last"
+        self._reported_us += server_us
+        if is_last:
+            self.close()
+        return 0, fork_us + server_us, peak_kb
 
     def close(self) -> Exit:
         """Kill the server. Returns how it ended."""
@@ -126,6 +130,18 @@ class Server:
         if self._first:
             os.waitpid(self._first, 0)
         return found
+
+
+def _surroundings(job: Job) -> tuple[object, ...]:
+    """What can't change once a server runs."""
+    _, _, tmp_size, server_arguments, settings = job
+    return tmp_size, server_arguments, settings
+
+
+def _cpu_limit(job: Job) -> int:
+    """A job's limit on CPU seconds; 0 if it has none."""
+    _, _, _, _, (rlimits, _, _, _) = job
+    return max((soft for which, soft, _ in rlimits if which == RLIMIT_CPU), default=0)
 
 
 def server_job(job: Job) -> Job:
