@@ -6,7 +6,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check
 
-.PHONY: demo test test-fast engines test-engines test-python check format docs picture nightly clean
+.PHONY: demo test test-fast engines test-engines test-python test-vllm-cuda check format docs picture nightly clean
 
 # Small enough for a first table within three minutes on two busy cores, installation included.
 demo: $(VENV)/installed
@@ -43,8 +43,14 @@ test-python: $(VENV)/installed
 	$(BIN)/pytest tests/unit/sandbox/test_syscalls.py tests/golden/test_verdicts.py tests/golden/test_suite_verdicts.py \
 		-k "syscalls or its_input or python-accepted or python-processes or cpp-accepted or pytest_accepted or callbacks"
 
+# vLLM's CUDA build takes 9 GB and brings its own torch, so it gets an environment of its own.
+test-vllm-cuda: | $(BIN)/pip
+	@$(PYTHON) -m venv $(VENV)/vllm
+	@$(VENV)/vllm/bin/pip install -qq --no-compile --editable '.[dev,vllm]'
+	$(VENV)/vllm/bin/pytest -m nightly tests/contract/test_vllm_cuda.py
+
 # Verdicts are the same without what makes judging quicker.
-nightly: $(VENV)/installed-dev
+nightly: $(VENV)/installed-dev test-vllm-cuda
 	$(PYTEST) -m "nightly or not nightly"
 	HALO_FORGE_SPEEDUPS=off $(PYTEST) tests/golden tests/hostile
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from contextlib import closing
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 
 import psutil
@@ -18,6 +18,7 @@ from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.registry import EngineRequest, check_request, find_model, open_engine
 from halo_forge.runs.identity import generation_settings
 from support.fixtures_models import own_llama_server
+from support.small_gguf import talkative_gguf
 
 SETTINGS = SamplingSettings(max_tokens=2)
 OPTIONS = {"context": "512", "slots": "3", "threads": "1", "gpu-layers": "0", "cache_type": "Q8_0"}
@@ -84,3 +85,31 @@ def test_a_wrong_option_is_refused_before_the_model_is_read(
 def test_a_context_that_the_model_lacks_is_refused(small_file: Path) -> None:
     with pytest.raises(ModelError, match="context=1000000: the model has a context of"):
         open_engine(request(small_file, "llamacpp", {"context": "1000000"}))
+
+
+@pytest.mark.parametrize("temperature", [0.2, 1.5])
+def test_dropping_negligible_tokens_first_changes_no_text(
+    temperature: float, model_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    asked = replace(request(model_path, "llamacpp", {}), settings=SamplingSettings(temperature, max_tokens=6))
+    texts = []
+    with closing(open_engine(asked)) as opened:
+        for speedups in ("on", "off"):
+            monkeypatch.setenv("HALO_FORGE_SPEEDUPS", speedups)
+            replies = opened.reply([Request(Prompt("p", (Message("user", "Hi."),)), 0, 4)], threading.Event())
+            texts.append({reply.index: reply.text for reply in replies})
+    assert texts[0] == texts[1]
+
+
+@pytest.mark.parametrize("engine", ["llamacpp", "llama-server"])
+def test_an_end_of_turn_that_only_the_template_names_ends_an_answer(
+    engine: str, model_path: Path, tmp_path: Path
+) -> None:
+    if engine == "llama-server":
+        own_llama_server()
+    template = "{% for m in messages %}{{ m.content }}<|turn|>{% endfor %}{{ 'A' if add_generation_prompt }}"
+    shares = {"": {"Ġa": 1.0}, "Ġa": {"<|turn|>": 1.0}}
+    file = talkative_gguf(model_path, tmp_path / "m.gguf", shares, {"<issue_start>": "<|turn|>"}, template)
+    with closing(open_engine(replace(request(file, engine, {}), settings=SamplingSettings(max_tokens=8)))) as opened:
+        (reply,) = opened.reply([Request(Prompt("p", (Message("user", "Hi."),)))], threading.Event())
+    assert (reply.text, reply.finish_reason) == (" a", "stop")

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import EngineError, ModelError
-from halo_forge.models import unused_gpu
+from halo_forge.models import gpu
 from halo_forge.models.base import GenerationRequest, SamplingSettings
 from halo_forge.models.llamacpp import LlamaCppEngine, library, program
 from halo_forge.models.llamacpp.build import Gpu
@@ -67,7 +67,7 @@ def running(group: int) -> list[str]:
     [
         (RADEON, [], "llama-server"),
         ("CUDA0: NVIDIA GeForce RTX 4090 (24080 MiB, 23500 MiB free)", [], "llama-server"),
-        (RADEON, [Gpu("Vulkan0", 1)], "llamacpp"),
+        (RADEON, [Gpu("Vulkan0", 2**33)], "llamacpp"),
         ("BLAS: MKL (0 MiB, 0 MiB free)", [], "llamacpp"),
         ("Vulkan0: llvmpipe (LLVM 19.1.7, 256 bits) (7940 MiB, 7940 MiB free)", [], "llamacpp"),
     ],
@@ -79,6 +79,17 @@ def test_auto_prefers_it_if_it_alone_has_a_gpu(
     monkeypatch.setattr(library, "gpus", lambda: own_gpus)
     assert find_model("smollm2-135m").engine == engine
     assert find_model("smollm2-135m", "llamacpp").engine == "llamacpp"
+
+
+def test_auto_prefers_it_for_weights_that_do_not_fit_and_if_our_own_build_is_broken(
+    small_file: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    put_on_path(tmp_path, monkeypatch, RADEON)
+    with monkeypatch.context() as patch:
+        patch.setattr(library, "gpus", lambda: [Gpu("Vulkan0", 1)])
+        assert "split it between GPU and CPU" in find_model(str(small_file)).why
+    monkeypatch.setitem(sys.modules, "xllamacpp", None)
+    assert find_model(str(small_file)).engine == "llama-server"
 
 
 def test_one_that_is_broken_or_missing_is_an_error_only_if_it_is_asked_for(
@@ -120,7 +131,7 @@ def test_a_gpu_that_stays_idle_is_named(
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
-    monkeypatch.setattr(unused_gpu, "_ROOT", tmp_path)
+    monkeypatch.setattr(gpu, "_ROOT", tmp_path)
     put_on_path(tmp_path, monkeypatch, RADEON if has_build else "")
     with caplog.at_level(logging.WARNING):
         open_sampler(EngineRequest(find_model(str(small_file), "llamacpp"), SETTINGS, 10)).close()

@@ -11,7 +11,9 @@ from typing import Any
 
 import pytest
 
-from halo_forge.models.base import SamplingSettings, capabilities
+import halo_forge as hf
+from halo_forge.models import registry
+from halo_forge.models.base import Placement, SamplingSettings, capabilities
 from halo_forge.models.llamacpp import LlamaCppEngine, library, program
 from halo_forge.models.llamacpp.build import Gpu
 from halo_forge.models.llamacpp.options import LlamaOptions
@@ -51,12 +53,23 @@ def test_llama_cpp_starts_with_the_settings_for_a_gpu(
     assert [reply.n_tokens for reply in replies] == [4] * 6
 
 
+@pytest.mark.parametrize(("share", "layers"), [(1.0, 3), (0.7, 2), (0.0, 0)])
+def test_our_own_llama_cpp_gets_as_many_layers_as_fit(
+    share: float, layers: int, small_file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    weights, reserve = small_file.stat().st_size, 3 * GIBIBYTE // 2
+    monkeypatch.setattr(library, "gpus", lambda: [Gpu("CUDA0", reserve + int(share * weights))])
+    with closing(library.build().load(small_file, 8, 1, LlamaOptions(), threading.Event())) as model:
+        assert model.placement == Placement("CUDA0" if layers else "CPU", layers, 3)
+
+
 @pytest.fixture
 def cuda(small_directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     import torch
 
     monkeypatch.setattr(torch.cuda, "is_available", lambda: True)
-    monkeypatch.setattr(torch.cuda, "get_device_properties", lambda _: SimpleNamespace(is_integrated=True))
+    monkeypatch.setattr(torch.cuda, "get_device_properties", lambda _: SimpleNamespace(is_integrated=True, name="GB10"))
+    monkeypatch.setattr(torch.cuda, "is_bf16_supported", lambda including_emulation: False)
     monkeypatch.setattr(torch.cuda, "mem_get_info", lambda: (GIBIBYTE, 8 * GIBIBYTE))
 
 
@@ -66,6 +79,7 @@ class ShortOfMemory:
     def __init__(self, opening: dict[str, Any], environment: dict[str, str]) -> None:
         assert opening["arguments"]["max_model_len"] == -1
         assert opening["arguments"]["gpu_memory_utilization"] == 0.6  # the GPU shares the machine's memory
+        assert opening["arguments"]["dtype"] == "float16"  # its kernels need 16 bits, and this card lacks bfloat16
         assert "VLLM_ENABLE_V1_MULTIPROCESSING" not in environment
         self._messages: list[dict[str, Any]] = [{"ready": 100}]
 
@@ -97,6 +111,43 @@ def test_vllm_has_the_models_context_until_it_says_how_much_fits(
         too_long = Prompt("long", (Message("user", "one two " * 100),))
         replies = engine.reply([Request(QUESTION), Request(too_long)], threading.Event())
         assert {reply.prompt_id: reply.finish_reason for reply in replies} == {"p": "length", "long": "context"}
+
+
+class NeverStarts:
+    """Stands for vLLM's process on a card for which its build has no kernels."""
+
+    starts = 0
+
+    def __init__(self, opening: dict[str, Any], environment: dict[str, str]) -> None:
+        NeverStarts.starts += 1
+
+    def receive(self, timeout_s: float) -> dict[str, Any]:
+        return {"failed": "no kernel image is available"}
+
+    def close(self, timeout_s: float) -> None:
+        """Nothing was started."""
+
+
+def test_auto_takes_transformers_if_vllm_does_not_start_and_resumes_with_it(
+    small_directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    from halo_forge.models.vllm import engine as vllm
+
+    monkeypatch.setattr(vllm, "VllmProcess", NeverStarts)
+    monkeypatch.setattr(registry, "missing_for", lambda engine: [])
+    monkeypatch.setattr(registry, "_has_gpu", lambda: True)
+    for samples in (1, 2):
+        result = hf.run(
+            model=small_directory,
+            prompts="composed",
+            limit=1,
+            samples=samples,
+            max_tokens=2,
+            output=tmp_path / "r.json",
+        )
+        assert (result.samples.total, result.run["model"]["engine"]) == (samples, "transformers")
+    assert NeverStarts.starts == 1
+    assert "no kernel image is available; using engine transformers instead" in caplog.text
 
 
 @pytest.mark.usefixtures("cuda")

@@ -50,6 +50,7 @@ from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sampl
 pytest.importorskip("trl", reason="training is not installed (trl)")
 pytest.importorskip("gguf", reason="the model cannot be unpacked for training (gguf)")
 
+import peft
 import torch
 import transformers
 from safetensors.torch import load_file
@@ -200,6 +201,20 @@ def test_a_teachers_thinking_is_learned_only_by_a_student_that_thinks(
     example = from_teacher(student, ASK, taught, 1)
     assert small_tokenizer.decode(example.answer) == f"{learned}<|im_end|>"
     assert list(example.prompt) == student.encode(prompt_for(ASK, student.settings))
+
+
+def test_an_answer_ends_with_the_token_that_only_the_template_names(small_directory: Path, tmp_path: Path) -> None:
+    base = Path(shutil.copytree(small_directory, tmp_path / "base"))
+    for name, changes in {
+        "config.json": {"eos_token_id": 0},
+        "generation_config.json": {"eos_token_id": 0},
+        "tokenizer_config.json": dict.fromkeys(("eos_token", "pad_token"), "<|endoftext|>")
+        | {"additional_special_tokens": [], "extra_special_tokens": []},
+    }.items():
+        (base / name).write_text(json.dumps(json.loads((base / name).read_text()) | changes))
+    tokenizer = load_tokenizer(base, SamplingSettings())
+    assert END in tokenizer.eos_token_ids
+    assert to_example(tokenizer, ASK, Sample("p", 0, "Hello."), 1).answer[-1] == END
 
 
 def test_examples_come_back_as_they_were(tmp_path: Path) -> None:
@@ -430,6 +445,28 @@ def test_a_huge_learning_rate(base: Path, rate: float) -> None:
         train.LoraTrainer(job(base, settings=replace(SETTINGS, learning_rate=rate)), quiet).train()
 
 
+def test_a_model_that_does_not_fit_in_float32_is_merged_to_the_same_weights(
+    small_directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    base = tmp_path / "base"
+    small_model("llama", small_directory, base, num_hidden_layers=FEW_LAYERS).bfloat16().save_pretrained(base)
+    roomy, tight = (job(base, name, replace(SETTINGS, epochs=1)) for name in ("roomy", "tight"))
+    trained(roomy)
+    monkeypatch.setattr(train, "_MERGING_MEMORY", 1e15)
+    trained(tight)
+    check_figures(figures := read_figures(tight.place / FIGURES))
+    assert figures.logit_gap is None
+    first, second = (load_file(one.place / FINAL_MODEL / "model.safetensors") for one in (roomy, tight))
+    torch.testing.assert_close(first, second, rtol=0, atol=0)
+
+
+def test_a_wrong_merge_is_refused(base: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    delta = peft.tuners.lora.Linear.get_delta_weight
+    monkeypatch.setattr(peft.tuners.lora.Linear, "get_delta_weight", lambda *given: 2 * delta(*given))
+    with pytest.raises(TrainingError, match="the merged weights are not base and adapter"):
+        trained(job(base, settings=replace(SETTINGS, epochs=2, learning_rate=1e-2)))
+
+
 def test_no_learning_rate(base: Path) -> None:
     trainer = train.LoraTrainer(job(base, settings=replace(SETTINGS, learning_rate=0.0, steps=20)), quiet)
     trainer.train()
@@ -486,7 +523,7 @@ def test_a_process_trains(by_process: Train) -> None:
     assert [step.number for step, _ in watcher.steps] == list(range(1, 31))
     assert {steps for _, steps in watcher.steps} == {30}
     assert [step.loss for step, _ in watcher.steps] == [s.loss for s in read_figures(place.figures).steps]
-    assert watcher.stages == ["comparing with the base", "merging"]
+    assert watcher.stages == ["starting the trainer", "training", "comparing with the base", "merging", "ended"]
     assert written(place.final_model) == written(place.adapter)
     assert not (place.root / "tmp.training").exists()
 

@@ -70,4 +70,4 @@ def test_the_start_reaches_the_gpu_worker(capability: str, dtype: str, driver: P
     assert "gpu_worker.py" in done.stderr, done.stderr
     assert "in init_device" in done.stderr
     assert "cannot be loaded by vLLM" in done.stdout
-    assert "CUDA" in done.stdout.partition("cannot be loaded by vLLM")[2]  # the worker's own words
+    assert "NVIDIA driver" in done.stdout.partition("cannot be loaded by vLLM")[2]  # the worker's own words

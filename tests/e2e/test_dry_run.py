@@ -186,4 +186,5 @@ def test_a_training_lists_its_phases(halo: CommandLine, tmp_path_factory: pytest
     baseline, taught, *others = plan["runs"]
     assert [run["title"] for run in others] == ["cycle 1: dev", "cycle 2: samples", "cycle 2: dev", "final", "sham"]
     assert (baseline["samples"], baseline["downloads"][0]["what"]) == (16 * 8, "model smollm2-135m")
-    assert plan["cost"] == pytest.approx(taught["samples"] * 512 * 10 / 1e6)
+    assert plan["cost"] == pytest.approx(taught["samples"] * 1024 * 10 / 1e6)
+    assert not any("--max-tokens" in warning for run in plan["runs"] for warning in run["warnings"])

@@ -132,7 +132,8 @@ def test_doctor_ends_with_what_to_install(halo: CommandLine) -> None:
     assert re.search(r"^go +no *$", answer.out, re.MULTILINE)
     # A command stays on one line, so that it can be copied, and the path of Python may have any length.
     assert max(len(line) for line in answer.out.splitlines() if " -m pip install " not in line) <= 80
-    assert answer.out.index("  go is not installed; install it (apt install golang-go)") > answer.out.index("Missing")
+    advice = answer.out.index("  go is not installed; install it (apt install golang-go)")
+    assert advice > answer.out.index("For more languages and engines:")
 
 
 def test_doctor_where_no_sandbox_works(halo: CommandLine) -> None:

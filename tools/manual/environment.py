@@ -13,8 +13,8 @@ SETTINGS = {
     "HALO_FORGE_BWRAP": "The path of the bubblewrap program to use. If that program does not work, halo-forge does not "
     "fall back to another sandbox.",
     "HALO_FORGE_LANDLOCK_ABI": "The highest Landlock ABI version to use, for testing the behaviour on an older kernel.",
-    "HALO_FORGE_SPEEDUPS": "`off` disables the [optimisations of judging](../internals/judging.md). Verdicts stay the "
-    "same, but take longer.",
+    "HALO_FORGE_SPEEDUPS": "`off` disables the [optimisations of judging](../internals/judging.md) and of "
+    "[llama.cpp's sampling](../internals/engines.md#local-engines). Results stay the same, but take longer.",
     "HALO_FORGE_HANG_TIMEOUT": "The seconds after which an engine or a trainer that "
     "[hangs](engines.md#loading-and-hangs) is ended; by default 300, and 0 for never.",
     "HALO_FORGE_TOKEN": "The [access token](serve.md#access) of `halo-forge serve`, for both the server and the runs "

@@ -206,7 +206,8 @@ class RunPaths:
     def has_run_with_other_limit(self, max_tokens: int) -> bool:
         """Whether the directory has a run with another token limit."""
         with files.store_errors(self.root):
-            return self.plan.exists() and self._stored_plan().get("settings", {}).get("max_tokens") != max_tokens
+            settings = self._stored_plan().get("settings", {}) if self.plan.exists() else None
+        return settings is not None and bool(settings.get("max_tokens") != max_tokens)
 
     def _refuse_other_files(self) -> None:
         """Refuse a directory that has run files but no plan, because those files would be mistaken for this run's."""

@@ -20,7 +20,7 @@ from halo_forge.solvers.single import SingleTurn, open_sampler
 from halo_forge.types import Language, Problem, PromptStyle
 
 # Of different lengths, and answered side by side, because kernels for batches are other ones.
-PROMPTS = ("abc", "the quick brown fox", "forge" * 12, "z")
+PROMPTS = ("abc", "the quick brown fox", "forge" * 30, "z")
 ANSWER_TOKENS = 16
 
 

@@ -66,7 +66,7 @@ def self_test(has_gpu: bool, listener: Listener, cancel: threading.Event) -> Ite
     """Yield each check as it ends. Raises `Cancelled` if `cancel` is set."""
     sessions: list[Session] = []
     with tempfile.TemporaryDirectory(prefix="halo-forge-doctor-") as folder:
-        test = _SelfTest(Path(folder), has_gpu, listener, cancel)
+        test = SelfTest(Path(folder), has_gpu, listener, cancel)
         with measure(find_devices, 0, sessions.append):
             for engine in (*GGUF_ENGINES, *EXTRAS):
                 yield test.engine(engine)
@@ -76,7 +76,7 @@ def self_test(has_gpu: bool, listener: Listener, cancel: threading.Event) -> Ite
 
 
 @dataclass(slots=True)
-class _SelfTest:
+class SelfTest:
     folder: Path
     has_gpu: bool
     listener: Listener

@@ -33,7 +33,7 @@ def words(name: str, *values: str) -> bytes:
 
 def test_the_built_in_model(model_path: Path) -> None:
     header = read_header(model_path)
-    assert header == GGUFHeader("llama", 8192, header.chat_template, 30 * 3 * 128 * 2, False, {})
+    assert header == GGUFHeader("llama", 8192, 31, header.chat_template, 30 * 3 * 128 * 2, False, {})
     assert "<|im_start|>" in str(header.chat_template)
 
 
@@ -46,7 +46,7 @@ def test_arrays_are_stepped_over(tmp_path: Path) -> None:
             number("toy.embedding_length", 64), number("toy.attention.head_count", 4),
         )
     )  # fmt: skip
-    assert read_header(path) == GGUFHeader("toy", None, None, 2 * 4 * 32 * 2, True, {})
+    assert read_header(path) == GGUFHeader("toy", None, 3, None, 2 * 4 * 32 * 2, True, {})
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from halo_forge.models import triton
 from halo_forge.models.gguf import file_size, sha256_of
 from halo_forge.models.llamacpp import program
 from halo_forge.models.llamacpp.build import used_gpus
-from halo_forge.models.vllm.process import sequences_that_fit
+from halo_forge.models.vllm.process import options_that_fit
 
 CARD = "NVIDIA GeForce RTX 4060"
 
@@ -68,5 +68,11 @@ def test_what_triton_lacks_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
 
 def test_a_hybrid_model_gets_fewer_sequences_than_vllm_has_blocks() -> None:
-    assert sequences_that_fit("ValueError: max_num_seqs (256) exceeds available Mamba cache blocks (127). Each") == 115
-    assert sequences_that_fit("CUDA out of memory") is None
+    reason = "ValueError: max_num_seqs (256) exceeds available Mamba cache blocks (127). Each"
+    assert options_that_fit(reason) == {"max_num_seqs": 115}
+    assert options_that_fit("CUDA out of memory") == {}
+
+
+def test_vllm_leaves_a_desktop_the_memory_that_it_holds() -> None:
+    reason = "ValueError: Free memory on device cuda:0 (6.0/8.0 GiB) on startup is less than desired"
+    assert options_that_fit(reason) == {"gpu_memory_utilization": 0.71}

@@ -139,7 +139,7 @@ def test_who_else_can_run_it(tmp_path: Path) -> None:
 
 @pytest.mark.skipif(find_spec("vllm") is not None, reason="vllm is installed")
 def test_vllm_has_to_be_installed() -> None:
-    with pytest.raises(ModelError, match=r"pip install 'halo-forge\[vllm\]' .*engines\.md"):
+    with pytest.raises(ModelError, match=r"needs engine vllm, and .* cannot be imported; to install it: \w"):
         open_sampler(EngineRequest(find_model("org/some-model", "vllm"), SamplingSettings(), 10))
 
 

@@ -66,7 +66,7 @@ def test_a_process_that_was_killed(tmp_path: Path) -> None:
 def test_lines_are_heard_in_order_and_the_rest_is_logged(tmp_path: Path) -> None:
     name = module(tmp_path, "print('one'); print('wrong', file=sys.stderr); print('zwei ü'); print('no end', end='')")
     heard: list[str] = []
-    with (tmp_path / "log").open("wb") as log:
+    with (tmp_path / "log").open("w+b") as log:
         assert child.listen([name], threading.Event(), heard.append, log.fileno()) == 0
     assert heard == ["one\n", "zwei ü\n", "no end"]
     assert (tmp_path / "log").read_text() == "wrong\n"

@@ -22,6 +22,7 @@ from halo_forge.raft.training import (
     check_step,
     default_learning_rate,
     loss_start_and_end,
+    prepare_environment,
     read_figures,
     show_one_gpu,
 )
@@ -274,3 +275,10 @@ def test_put_aside_keeps_what_was_put_aside_before(tmp_path: Path) -> None:
 def test_a_single_process_sees_the_first_of_the_users_gpus(given: dict[str, str], shown: dict[str, str]) -> None:
     show_one_gpu(given)
     assert given == shown
+
+
+def test_a_training_has_full_float32_products_and_sends_no_telemetry() -> None:
+    environment = {"TORCH_ALLOW_TF32_CUBLAS_OVERRIDE": "1", "NVIDIA_TF32_OVERRIDE": "1"}
+    prepare_environment(environment)
+    assert not any("TF32" in name for name in environment)
+    assert environment["HF_HUB_DISABLE_TELEMETRY"] == "1"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 import time
 
 import pytest
@@ -10,9 +11,11 @@ from rich.console import Console
 
 from halo_forge.events import Done, Note, Waiting
 from halo_forge.metrics import mean_pass_at_k
+from halo_forge.report import progress
 from halo_forge.report.progress import Display, line_of, render
 from halo_forge.runs.counts import Counts
 from halo_forge.types import Outcome, Sample, Verdict
+from support.patience import SOON_S
 
 PROBLEMS = ("add", "two_sum", "a_problem_with_a_name_that_is_far_too_long_to_be_shown")
 
@@ -156,3 +159,17 @@ def test_events_become_lines_or_a_live_view(is_terminal: bool) -> None:
     assert "note: dp[i]" in text
     assert ("0.5/1.0 MB" in text) is is_terminal
     assert ("generated 31/31, judged 31/31" in text) is not is_terminal
+
+
+@pytest.mark.parametrize("is_terminal", [False, True])
+def test_a_wait_shows_a_clock_although_its_sender_is_blocked(
+    is_terminal: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(progress, "_FIRST_WAITING_LINE_S", 1.0)
+    shown = io.StringIO()
+    with Display(Console(file=shown, force_terminal=is_terminal, color_system=None)) as display:
+        display(Waiting("loading"))
+        until = time.monotonic() + SOON_S
+        while not re.search(r"loading … 0:(?!00)\d\d", shown.getvalue()):
+            assert time.monotonic() < until
+            time.sleep(0.05)

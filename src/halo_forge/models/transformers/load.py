@@ -195,6 +195,8 @@ def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool =
             arguments = _conversion(weights, config, converts)
         else:  # straight to the GPU, which may have more memory than the machine
             arguments = {} if device == "cpu" and not keep else {"device_map": device}
+        if not quantized:
+            arguments["use_kernels"] = False  # transformers would download kernels for the device from the hub
         model, found = _model_class(config).from_pretrained(
             weights.base,
             dtype=torch.promote_types(stored_dtype(config), wanted) if weights.adapters else wanted,  # rounded once

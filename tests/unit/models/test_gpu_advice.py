@@ -1,0 +1,80 @@
+"""Which GPU is found in a machine's files, and what its user is told to install."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from halo_forge.cli import doctor_engines
+from halo_forge.models import gpu, gpu_advice
+from halo_forge.models.gpu import MachineGpu, TorchStatus, Vendor
+from halo_forge.models.gpu_advice import install_extra, torch_remedy
+
+STRIX_HALO = MachineGpu(Vendor.AMD, target="gfx1151")
+PYPI_TORCH = TorchStatus("2.13.0+cu130", cuda="13.0", reason="Found no NVIDIA driver on your system")
+ROCM_TORCH = TorchStatus("2.13.0+rocm", rocm="7.2", reason="No HIP GPUs are available")
+
+
+def nvidia(*cuda: int) -> MachineGpu:
+    return MachineGpu(Vendor.NVIDIA, "RTX", cuda=(cuda[0], cuda[1]))
+
+
+@pytest.mark.parametrize("has_kfd", [True, False])
+def test_a_strix_halo_is_found(has_kfd: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    files = {
+        "dev/dri/renderD128": "",
+        "sys/class/drm/renderD128/device/vendor": "0x1002\n",
+        "sys/class/kfd/kfd/topology/nodes/0/properties": "simd_count 0\ngfx_target_version 0\n",
+        "sys/class/kfd/kfd/topology/nodes/1/properties": "simd_count 80\ngfx_target_version 110501\n",
+    }
+    for name, text in (files | ({"dev/kfd": ""} if has_kfd else {})).items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    monkeypatch.setattr(gpu, "_ROOT", tmp_path)
+    found = gpu.machine_gpu()
+    assert found is not None
+    assert str(found) == "an AMD GPU (gfx1151)"
+    remedy = torch_remedy(found, ROCM_TORCH)
+    assert remedy is None if has_kfd else str(remedy).startswith("there is no /dev/kfd; start a container with")
+
+
+@pytest.mark.parametrize(
+    ("card", "torch", "wanted"),
+    [
+        (STRIX_HALO, PYPI_TORCH, "torch[device-gfx1151]"),
+        (nvidia(12, 4), PYPI_TORCH, "/whl/cu126 torch"),
+        (nvidia(12, 9), PYPI_TORCH, "/whl/cu128 torch"),
+        (nvidia(13, 0), TorchStatus("2.13.0+cpu"), "install torch"),
+    ],
+)
+def test_a_wrong_torch_is_removed_first(card: MachineGpu, torch: TorchStatus, wanted: str) -> None:
+    """pip would take it for the right one."""
+    first, second = str(torch_remedy(card, torch)).split(" && ")
+    assert "uninstall --yes torch" in first
+    assert wanted in second
+
+
+def test_the_build_that_is_there_is_not_advised() -> None:
+    assert torch_remedy(nvidia(13, 0), PYPI_TORCH) is None
+    assert str(torch_remedy(nvidia(11, 8), PYPI_TORCH)).startswith("update NVIDIA's driver")
+
+
+def test_an_extra_comes_after_the_machines_torch(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(gpu_advice, "not_installed", list)
+    first, second = install_extra("train", STRIX_HALO).split(" && ")
+    assert "torch[device-gfx1151]" in first
+    assert "halo-forge[train]" in second
+    assert "&&" not in install_extra("train", nvidia(13, 0))
+    assert "halo-forge[vllm]" not in install_extra("vllm", STRIX_HALO) + install_extra("vllm", nvidia(12, 8))
+
+
+def test_doctor_gives_torchs_own_reason(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(doctor_engines, "machine_gpu", lambda: STRIX_HALO)
+    monkeypatch.setattr(doctor_engines, "not_installed", lambda packages: [])
+    monkeypatch.setattr(doctor_engines, "try_torch_in_child", lambda: PYPI_TORCH)
+    lines = {line.what: line for line in doctor_engines.engine_lines()}
+    assert lines["gpu"].shown == "an AMD GPU (gfx1151)"
+    assert lines["torch on the GPU"].shown == "2.13.0+cu130 says: Found no NVIDIA driver on your system"
+    assert lines["torch on the GPU"].fix == torch_remedy(STRIX_HALO, PYPI_TORCH)
+    assert "/vulkan xllamacpp" in str(lines["engine llamacpp"].fix)
