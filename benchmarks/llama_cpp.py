@@ -116,11 +116,11 @@ def logged_run(model: Path, options: LlamaOptions, log: Path) -> tuple[int, str]
 
 
 def real_logits() -> list[list[float]]:
-    """The built-in model's log-probabilities of all its tokens, at `WIDTH` places in `CODE`."""
+    """The built-in model's log-probabilities of all its tokens, at the last few places in `CODE`."""
     rows = []
     with closing(library.LoadedModel(weights(), 256, 1)) as model:
         tokens = [token for token, _ in model.tokenize(CODE)]
-        for end in range(len(tokens) - WIDTH, len(tokens)):
+        for end in range(len(tokens) - 4, len(tokens)):
             asked = {"prompt": tokens[:end], "n_predict": 1, "n_probs": QWEN_TOKENS, "temperature": 0}
             (found,) = model.post("/completion", asked).json()["completion_probabilities"]
             rows.append([one["logprob"] for one in found["top_logprobs"]])
@@ -138,7 +138,9 @@ def wide_model(place: Path) -> Path:
         "tokenizer.ggml.token_type": [*kinds, *(1 for _ in more)],
     }
     draw = np.random.default_rng(0)
-    logits = np.array([draw.permutation(np.resize(row, QWEN_TOKENS)) for row in real_logits()], np.float32)
+    logits = np.array(
+        [draw.permutation(np.resize(row, QWEN_TOKENS)) for row in real_logits() * (WIDTH // 4)], np.float32
+    )
     tensors = {name: np.full(shape, len(shape) == 1, np.float32) for name, shape in small_gguf._shapes().items()}
     tensors["token_embd"] = np.eye(WIDTH, dtype=np.float32)[np.arange(QWEN_TOKENS) % WIDTH]
     tensors["output"] = np.ascontiguousarray(logits.T) / WIDTH**0.5  # the norm scales a one-hot vector by that
