@@ -6,7 +6,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check
 
-.PHONY: demo test test-fast engines test-engines test-python test-vllm-cuda check format docs picture nightly clean
+.PHONY: demo test test-fast test-all test-extended engines test-engines test-python test-vllm-cuda check format docs picture nightly clean
 
 # Small enough for a first table within three minutes on two busy cores, installation included.
 demo: $(VENV)/installed
@@ -16,11 +16,19 @@ demo: $(VENV)/installed
 	@echo "halo-forge is in $(VENV): 'source $(BIN)/activate' makes the command known to this shell."
 
 # The tests of a file share what takes long to make. Files come in their order, which leaves short ones for the end.
-PYTEST := $(BIN)/pytest -n auto --dist loadfile --no-loadscope-reorder
+# CI sets CHECK_SUITE: a skip that is not on the list fails, and the heaviest files are printed.
+PYTEST := $(BIN)/pytest -n auto --dist loadfile --no-loadscope-reorder $(if $(CHECK_SUITE),--strict-skips --heaviest 15)
 
+# Every unit test, and a real path of every feature. tests/selections.toml has the choice.
 test: $(VENV)/installed-dev
 	@$(BIN)/python tests/support/weights.py
-	$(PYTEST)
+	$(PYTEST) -m "not extended and not nightly"
+
+# All but the nightly tests. The engines come last, because some tests need them to be absent.
+test-all: test test-extended test-engines
+
+test-extended: $(VENV)/installed-dev
+	$(PYTEST) -m "extended and not engines and not nightly"
 
 # For every change: the quick unit tests, and one thin path of every feature. No model, no torch, five minutes at most.
 test-fast: $(VENV)/installed-dev
@@ -28,9 +36,8 @@ test-fast: $(VENV)/installed-dev
 
 engines: $(VENV)/installed-engines
 
-# After `make test`: the tests that it skipped, now with the engines.
 test-engines: $(VENV)/installed-engines
-	$(PYTEST) --skipped
+	$(PYTEST) -m "engines and not nightly"
 
 # Whether another build of Python runs a benchmark, and judges rightly: make test-python PYTHON=… VENV=…
 test-python: export XDG_CACHE_HOME ?= $(CURDIR)/.cache

@@ -3,7 +3,6 @@
 import gc
 import os
 import re
-from collections import Counter
 from collections.abc import Generator, Iterator
 
 import hypothesis
@@ -33,16 +32,12 @@ __all__ = [
 ]  # fmt: skip
 
 
-_OF_MODELS = frozenset({"model_path", "model_directory", "small_file"})
-_UNIT_TESTS = re.compile(r"tests/(unit/|golden/test_\w*golden\.py|golden/test_extract)")
-
-
 def pytest_configure(config: pytest.Config) -> None:
     """Property tests have the same examples every time, unless ``-m`` selects the nightly tests: then new ones.
 
     How long one takes is the machine's affair.
     """
-    same = config.getoption("markexpr") in ("not nightly", "smoke and not nightly")
+    same = re.fullmatch(r"(.* and )?not nightly", config.getoption("markexpr")) is not None
     hypothesis.settings.register_profile("shared", deadline=None, derandomize=same)
     hypothesis.settings.load_profile("shared")
 
@@ -51,26 +46,6 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_xdist_auto_num_workers() -> int:
     """One more than there are CPUs, because tests spend a third of their time waiting for limits and servers."""
     return len(os.sched_getaffinity(0)) + 1
-
-
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Add the marks that follow from others.
-
-    The later cases of a test that is marked ``repeats`` are nightly, a test that needs the model is slow, and unit
-    tests that are not slow are part of the smoke tests.
-    """
-    cases: Counter[str] = Counter()
-    for item in items:
-        if (repeats := item.get_closest_marker("repeats")) and not item.get_closest_marker("nightly"):
-            test = item.nodeid.partition("[")[0]
-            cases[test] += 1
-            if cases[test] > repeats.args[0]:
-                item.add_marker("nightly")
-        if _OF_MODELS.intersection(getattr(item, "fixturenames", ())):
-            item.add_marker("slow")
-        if _UNIT_TESTS.match(item.nodeid) and not item.get_closest_marker("slow"):
-            item.add_marker("smoke")
 
 
 @pytest.hookimpl(wrapper=True)

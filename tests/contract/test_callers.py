@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.errors import SandboxError
-from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
+from halo_forge.sandbox.base import Tier
+from support.machine import require_sandbox
 
 HERE = Path(__file__).parent
 WORLD = """
@@ -61,11 +61,8 @@ def usual_world() -> str:
 
 
 @pytest.fixture(autouse=True)
-def _a_sandbox_works() -> None:
-    try:
-        BubblewrapSandbox().close()
-    except SandboxError as error:
-        pytest.skip(str(error))
+def _has_namespaces() -> None:
+    require_sandbox(Tier.STRICT)
 
 
 @pytest.mark.parametrize(

@@ -26,6 +26,7 @@ from halo_forge.judge import client as judging_client
 from halo_forge.sandbox import proc
 from halo_forge.types import Outcome, Verdict
 from support.environments import make_environment
+from support.machine import require_sandbox
 
 pytestmark = pytest.mark.slow  # most of them start a judge of their own
 
@@ -38,11 +39,9 @@ TESTS = {"tests": "assert add(1, 2) == 3"}
 @pytest.fixture(scope="module")
 def judge() -> Iterator[Judge]:
     """A judge that several tests use, with one worker."""
+    require_sandbox()
     with Judge(workers=1) as judge:
-        try:
-            judge(RIGHT, **TESTS)
-        except SandboxError as error:
-            pytest.skip(str(error))
+        judge(RIGHT, **TESTS)
         yield judge
 
 

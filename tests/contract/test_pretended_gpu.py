@@ -11,7 +11,6 @@ from typing import Any
 
 import pytest
 
-import halo_forge as hf
 from halo_forge.models import registry
 from halo_forge.models.base import Placement, SamplingSettings, capabilities
 from halo_forge.models.llamacpp import LlamaCppEngine, library, program
@@ -20,6 +19,8 @@ from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.preview import engine_plan
 from halo_forge.plan import EnginePlan
+from halo_forge.runs.execute import execute
+from halo_forge.runs.spec import RunSpec
 from support.fixtures_models import own_llama_server
 
 pytestmark = pytest.mark.slow
@@ -137,14 +138,15 @@ def test_auto_takes_transformers_if_vllm_does_not_start_and_resumes_with_it(
     monkeypatch.setattr(registry, "missing_for", lambda engine: [])
     monkeypatch.setattr(registry, "_has_gpu", lambda: True)
     for samples in (1, 2):
-        result = hf.run(
-            model=small_directory,
+        spec = RunSpec(
+            model=str(small_directory),
             prompts="composed",
             limit=1,
             samples=samples,
             max_tokens=2,
             output=tmp_path / "r.json",
         )
+        result = execute(spec, lambda event: None, threading.Event())  # in this process, which has the stand-in
         assert (result.samples.total, result.run["model"]["engine"]) == (samples, "transformers")
     assert NeverStarts.starts == 1
     assert "no kernel image is available; using engine transformers instead" in caplog.text

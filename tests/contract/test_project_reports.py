@@ -250,6 +250,19 @@ def test_names_and_output_of_real_runners_change_no_verdict(
     assert failed.outcome is Outcome.WRONG_ANSWER, failed.detail
 
 
+@needs("go")
+def test_a_compile_error_in_one_of_several_go_packages_is_one(verifier: Verifier) -> None:
+    test = 'package {}\nimport "testing"\nfunc TestN(t *testing.T) {{ if N != 2 {{ t.Fail() }} }}\n'
+    files = {"go.mod": "module m\n", "a/a.go": "package a\nconst N = 2\n", "b/b.go": "package b\nconst N = 1\n"}
+    files |= {f"{name}/{name}_test.go": test.format(name) for name in "ab"}
+    command = 'CGO_ENABLED=0 go test -vet=off -json ./... >"$REPORT"'
+    project = {"files": files, "editable": "b/b.go", "test": command, "expected_tests": ["m/a.TestN", "m/b.TestN"]}
+    verdict = verdict_of(verifier, project, {"b/b.go": "package b\nconst N = two\n"})
+    assert (verdict.outcome, verdict.compiled) == (Outcome.COMPILE_ERROR, False)
+    assert "b/b.go:2:11: undefined: two" in verdict.errors
+    assert '"Action"' not in verdict.detail + verdict.errors
+
+
 @needs("cargo")
 def test_a_failing_test_that_an_answer_adds_does_not_stop_cargo(verifier: Verifier) -> None:
     project = {"files": CARGO, "editable": "src/lib.rs", "test": 'cargo test >"$REPORT"', "expected_tests": "three"}

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.errors import SandboxError, UserError
+from halo_forge.errors import UserError
 from halo_forge.problems.rows import read_row
 from halo_forge.sandbox.base import Tier
 from halo_forge.sandbox.registry import open_sandbox
@@ -19,6 +19,7 @@ from halo_forge.tasks.project.messages import compiler_errors
 from halo_forge.types import Limits, Outcome, Sample, Verdict
 from halo_forge.verifiers.verdict import judge
 from support.judging import Judges
+from support.machine import require_sandbox
 
 SECRET = "7391"
 TESTS_C = f"""#include <stdio.h>
@@ -42,10 +43,8 @@ RIGHT = "int twice(int n) { return 2 * n; }\n"
 
 @pytest.fixture(scope="module", params=[Tier.STRICT, Tier.CONFINED])
 def both(request: pytest.FixtureRequest) -> Iterator[Judges]:
-    try:
-        sandbox = open_sandbox(tier=request.param)
-    except SandboxError as error:
-        pytest.skip(str(error))
+    require_sandbox(request.param)
+    sandbox = open_sandbox(tier=request.param)
     with contextlib.closing(sandbox):
         yield Judges(sandbox)
 

@@ -10,7 +10,6 @@ from dataclasses import replace
 
 import pytest
 
-from halo_forge.errors import SandboxError
 from halo_forge.problems.projects.blanks import source_lines
 from halo_forge.problems.rows import read_row
 from halo_forge.project import PLACEHOLDER
@@ -23,6 +22,7 @@ from halo_forge.verifiers.feedback import feedback
 from halo_forge.verifiers.python.interpreter import find_interpreter
 from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
 from halo_forge.verifiers.verdict import judge
+from support.machine import require_sandbox
 from support.repositories import FILES, SECRET, Shop, make_shop, write_files
 
 pytestmark = pytest.mark.slow
@@ -57,10 +57,8 @@ def verifier(sandbox: Sandbox, shop: Shop) -> Verifier:
 
 @pytest.fixture(scope="module", params=[Tier.STRICT, Tier.CONFINED])
 def in_both(request: pytest.FixtureRequest, shop: Shop) -> Iterator[Verifier]:
-    try:
-        sandbox = open_sandbox(tier=request.param)
-    except SandboxError as error:
-        pytest.skip(str(error))
+    require_sandbox(request.param)
+    sandbox = open_sandbox(tier=request.param)
     with contextlib.closing(sandbox):
         yield verifier_in(sandbox, shop)
 

@@ -92,13 +92,11 @@ def opener(request: pytest.FixtureRequest, engine: str) -> Iterator[Opener]:
         return SingleTurn(OpenAIEngine(address, settings, key=LLAMA_KEY))
 
     def transformers(settings: SamplingSettings) -> Sampler:
-        pytest.importorskip("torch", reason="engine transformers is not installed (torch)")
         from halo_forge.models.transformers.engine import TransformersEngine
 
         return SingleTurn(TransformersEngine(model("directory", settings), settings, LONGEST_PROMPT, slots=16))
 
     def openvino(settings: SamplingSettings) -> Sampler:
-        pytest.importorskip("openvino", reason="engine openvino is not installed")
         from halo_forge.models.openvino.engine import OpenVinoEngine
 
         return SingleTurn(OpenVinoEngine(model("directory", settings), settings, LONGEST_PROMPT, slots=16))
@@ -126,7 +124,8 @@ def opener(request: pytest.FixtureRequest, engine: str) -> Iterator[Opener]:
         sampler.close()
 
 
-REAL = ("llamacpp", "llama-server", "openai", "transformers", "openvino", "vllm")
+WITH_TORCH = [pytest.param(name, marks=pytest.mark.engines(name)) for name in ("transformers", "openvino")]
+REAL = ("llamacpp", "llama-server", "openai", *WITH_TORCH, "vllm")
 every_engine = pytest.mark.parametrize("engine", ["scripted", *REAL])
 every_model = pytest.mark.parametrize("engine", REAL)
 only_llamacpp = pytest.mark.parametrize("engine", ["llamacpp"])

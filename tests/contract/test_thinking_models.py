@@ -38,7 +38,7 @@ Writer = Callable[[SamplingSettings], Sample]
 Maker = Callable[[Shares, dict[str, str], str], Writer]
 
 
-@pytest.fixture(params=["llamacpp", "transformers", "vllm"])
+@pytest.fixture(params=["llamacpp", pytest.param("transformers", marks=pytest.mark.engines), "vllm"])
 def model(request: pytest.FixtureRequest, model_path: Path, tmp_path: Path) -> Maker:
     """From the shares of tokens, new names of special tokens and a template to a model that writes a sample."""
     engine = request.param

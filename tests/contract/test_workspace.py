@@ -21,29 +21,28 @@ import psutil
 import pytest
 
 import halo_forge as hf
-from halo_forge.errors import Cancelled, JudgeError, SandboxError, UserError
+from halo_forge.errors import Cancelled, JudgeError, UserError
 from halo_forge.sandbox.base import Sandbox, Tier
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.sandbox.workspace import File
 from halo_forge.types import KilledBy
+from support.machine import require_sandbox
 from support.patience import SOON_S
 
 Open = Callable[..., hf.Workspace]
 isolated = pytest.mark.parametrize("sandbox", ["strict", "confined"], indirect=True)
 
 
-def _open_or_skip(name: str, cancel: threading.Event | None = None) -> Sandbox:
-    try:
-        return open_sandbox(unsafe=name == "unsafe", tier=Tier(name), cancel=cancel)
-    except SandboxError as error:
-        pytest.skip(str(error))
+def _open(name: str, cancel: threading.Event | None = None) -> Sandbox:
+    require_sandbox(Tier(name))
+    return open_sandbox(unsafe=name == "unsafe", tier=Tier(name), cancel=cancel)
 
 
 @pytest.fixture(scope="module")
 def sandboxes() -> Iterator[Callable[[str], Sandbox]]:
     with contextlib.ExitStack() as stack:
-        yield functools.cache(lambda name: stack.enter_context(contextlib.closing(_open_or_skip(name))))
+        yield functools.cache(lambda name: stack.enter_context(contextlib.closing(_open(name))))
 
 
 @pytest.fixture(params=["strict", "confined", "unsafe"])
@@ -363,7 +362,7 @@ def test_workspaces_run_side_by_side(workspace: Open) -> None:
 @isolated
 def test_a_cancelled_command_leaves_the_workspace_usable(sandbox: Sandbox) -> None:
     cancel = threading.Event()
-    with contextlib.closing(_open_or_skip(sandbox.tier, cancel)) as own, hf.Workspace(sandbox=own) as ws:
+    with contextlib.closing(_open(sandbox.tier, cancel)) as own, hf.Workspace(sandbox=own) as ws:
         with ThreadPoolExecutor(1) as pool:
             running = pool.submit(ws.run, "echo 1 >a; sleep 7655")
             wait_until(lambda: _running("7655"))

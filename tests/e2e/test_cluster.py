@@ -263,8 +263,8 @@ def test_servers_that_judge_otherwise_are_refused(halo: CommandLine) -> None:
     ("address", "says"),
     [("127.0.0.1:1", "nothing answers there"), ("here", "give HOST:PORT"), ("auto", "no Ray runs on this machine")],
 )
+@pytest.mark.engines("ray")
 def test_a_cluster_that_is_not_there_is_one_line(halo: CommandLine, address: str, says: str) -> None:
-    pytest.importorskip("ray", reason="needs the extra cluster")
     write_samples(halo, 1)
     answer = halo(*SCORE, "r.json", "--cluster", address, env={"RAY_TMPDIR": str(halo.directory), "RAY_ADDRESS": ""})
     assert answer.status == 2

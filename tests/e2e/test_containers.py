@@ -11,7 +11,9 @@ from pathlib import Path
 import pytest
 
 from e2e.conftest import HALO_FORGE, CommandLine
+from halo_forge.sandbox.base import Tier
 from support.container import in_container, why_not
+from support.machine import require_sandbox
 
 pytestmark = pytest.mark.slow
 
@@ -122,8 +124,8 @@ def test_judge_and_serve(row: str) -> None:
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("row", THREE_ROWS)
+@pytest.mark.engines("ray")
 def test_a_ray_node(row: str) -> None:
-    pytest.importorskip("ray", reason="needs the extra cluster")
     # By default Ray looks for a route to the internet, and asks cloud providers' metadata services where it runs.
     start = (
         f"export PATH={Path(sys.executable).parent}:$PATH RAY_AUTH_TOKEN=test RAY_worker_niceness=0\n"
@@ -149,9 +151,9 @@ def test_doctor_says_what_differs() -> None:
 def test_a_run_moves_between_the_sandboxes_and_results_are_compared(halo: CommandLine) -> None:
     halo.write("problems.jsonl", PROBLEM)
     halo.write("samples.jsonl", {"task_id": "add", "solution": RIGHT})
+    require_sandbox(Tier.STRICT)
     for name in ("a.json", "b.json"):
-        if (begun := halo(*SCORE, "-o", name, "--sandbox", "strict")).status == 2:
-            pytest.skip(begun.complaint)
+        assert halo(*SCORE, "-o", name, "--sandbox", "strict").status == 0
     halo.write("samples.jsonl", {"task_id": "add", "solution": RIGHT}, {"task_id": "add", "solution": WRONG})
     moved = halo(*SCORE, "-o", "b.json", "--sandbox", "confined")
     assert (moved.status, "resumes in the confined one" in moved.err) == (0, True), moved.err

@@ -197,6 +197,7 @@ def test_a_mistake(ran: CommandLine, options: tuple[str, ...], says: str) -> Non
 
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("loader", ["json", "parquet"])
+@pytest.mark.engines("datasets")
 def test_datasets_loads_a_kind_of_message_that_comes_late(tmp_path: Path, loader: str) -> None:
     datasets = pytest.importorskip("datasets")
     plain = {"messages": [{"role": "user", "content": "x" * 1000}], "tools": []}
@@ -229,6 +230,7 @@ def test_memory_does_not_grow_with_the_result(halo: CommandLine) -> None:
 @pytest.mark.filterwarnings("ignore")  # four libraries warn of each other
 @pytest.mark.parametrize("extension", ["jsonl", pytest.param("parquet", marks=pytest.mark.nightly)])
 @pytest.mark.parametrize(("form", "name"), [("sft", "SFT"), ("pairs", "DPO"), ("kto", "KTO"), ("grpo", "GRPO")])
+@pytest.mark.engines("trl")
 def test_trl_makes_a_step(
     played: CommandLine, request: pytest.FixtureRequest, tmp_path: Path, form: str, name: str, extension: str
 ) -> None:

@@ -10,7 +10,6 @@ import pytest
 
 import halo_forge as hf
 from e2e.conftest import Answer, CommandLine
-from halo_forge.raft.phases import missing_packages
 from support.agents import project
 from support.instances import Shapes
 from support.loopback_hub import Trouble, hub_with
@@ -126,7 +125,7 @@ def test_it_says_why_problems_are_left_out(ready: CommandLine, tmp_path_factory:
     assert "0000000" in run["warnings"][0]
 
 
-@pytest.mark.skipif(bool(missing_packages()), reason="a hub's model needs torch")
+@pytest.mark.engines("torch")
 def test_a_hubs_model_is_only_measured(ready: CommandLine, tmp_path_factory: pytest.TempPathFactory) -> None:
     trouble, cache = Trouble(), tmp_path_factory.mktemp("hub")
     model = {"org/tiny/config.json": b"{}", "org/tiny/model.safetensors": b"\0" * 5000, "org/tiny/x.onnx": b"\0" * 99}
@@ -164,7 +163,7 @@ def test_python_returns_the_plan(ready: CommandLine, monkeypatch: pytest.MonkeyP
     assert files(ready) == before
 
 
-@pytest.mark.skipif(bool(missing_packages()), reason="training needs its packages")
+@pytest.mark.engines("trl")
 def test_a_training_lists_its_phases(halo: CommandLine, tmp_path_factory: pytest.TempPathFactory) -> None:
     env = {"XDG_CACHE_HOME": str(tmp_path_factory.mktemp("cache"))}
     with serving() as server:

@@ -17,9 +17,10 @@ import pytest
 
 from e2e.conftest import HALO_FORGE, Answer, CommandLine
 from e2e.scoring import SCORE, WRONG_EVERY, expected, outcomes, ready, sample
-from halo_forge.errors import SandboxError
 from halo_forge.sandbox import proc
+from halo_forge.sandbox.base import Tier
 from halo_forge.sandbox.bubblewrap import find_bwrap
+from support.machine import require_sandbox
 from support.patience import LONG_S
 
 __all__ = ["ready"]  # fixtures
@@ -132,10 +133,8 @@ def test_a_closed_stream(ready: CommandLine, closed: str) -> None:
 
 def without(place: str | None, *binds: str) -> list[str]:
     """A command that runs another one on a machine without a directory at `place`."""
-    try:
-        words = [str(find_bwrap()), "--die-with-parent", "--dev-bind", "/dev", "/dev"]
-    except SandboxError as error:
-        pytest.skip(str(error))
+    require_sandbox(Tier.STRICT)
+    words = [str(find_bwrap()), "--die-with-parent", "--dev-bind", "/dev", "/dev"]
     words += ["--cap-add", "ALL"] if os.geteuid() == 0 else []  # what a sandbox of root's needs to be set up inside
     for top in map(Path, sorted(os.listdir("/"))):
         path = "/" / top

@@ -20,7 +20,7 @@ from halo_forge.raft import completion
 from halo_forge.raft.phases import missing_packages
 from support.patience import LONG_S
 
-TRAINABLE = pytest.mark.skipif(bool(missing_packages()), reason=f"training needs {', '.join(missing_packages())}")
+TRAINABLE = pytest.mark.engines("trl")
 WORDS = ["apples", "pears", "plums", "figs", "dates", "limes", "kiwis", "melons", "nuts", "beans", "peas", "leeks"]
 NUMBERS = [{"id": word, "prompt": f"{word} = ", "language": "python", "prompt_is_code": True} for word in WORDS]
 FULL = ("benchmark", "full", "--model", "model", "--prompts", "test.jsonl", "--train-prompts", "train.jsonl")

@@ -60,9 +60,16 @@ def pages() -> Iterator[object]:
         blocks = list(blocks_of(page))
         quick = [block for block in blocks if "nightly" not in block.marks]
         if quick:
-            yield pytest.param(quick, id=page.stem)
+            yield pytest.param(quick, id=page.stem, marks=engine_marks(quick))
         if quick != blocks:
-            yield pytest.param(blocks, id=f"{page.stem}-whole", marks=pytest.mark.nightly)
+            yield pytest.param(blocks, id=f"{page.stem}-whole", marks=[pytest.mark.nightly, *engine_marks(blocks)])
+
+
+def engine_marks(blocks: list[Block]) -> list[pytest.MarkDecorator]:
+    packages = {block.marks["needs"] for block in blocks if "needs" in block.marks}
+    if any(HUB_MODEL in shrunk(block) for block in blocks):
+        packages.add("transformers")
+    return [pytest.mark.engines(*packages)] if packages else []
 
 
 def shrunk(block: Block) -> str:
@@ -96,9 +103,6 @@ def stand_ins(text: str, directory: Path, request: pytest.FixtureRequest) -> Non
 @pytest.mark.slow
 @pytest.mark.parametrize("blocks", list(pages()))
 def test_the_commands_of_a_page_work(blocks: list[Block], halo: CommandLine, request: pytest.FixtureRequest) -> None:
-    for block in blocks:
-        if "needs" in block.marks:
-            pytest.importorskip(block.marks["needs"])
     stand_ins("\n".join(map(shrunk, blocks)), halo.directory, request)
     environment = halo.environment({"PATH": f"{HALO_FORGE.parent}{os.pathsep}{os.environ['PATH']}"})
 

@@ -15,7 +15,7 @@ from halo_forge.models.gpu import machine_gpu
 from halo_forge.selftest import parts
 from support.fixtures_models import own_llama_server
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(machine_gpu() is not None, reason="needs a machine without a GPU")]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(machine_gpu() is not None, reason="this machine has a GPU")]
 
 # Loaded by every Python process. It doubles what PEFT adds to a layer in a merge.
 WRONG_MERGE = """
@@ -31,8 +31,8 @@ def outcomes(report: str) -> dict[str, str]:
     return dict(re.findall(r"^(\w[\w -]*?) +(ok|FAILED|skipped) ", report, re.MULTILINE))
 
 
+@pytest.mark.engines("trl")
 def test_every_part_works_on_the_cpu(halo: CommandLine) -> None:
-    pytest.importorskip("trl", reason="training is not installed (trl)")
     answer = halo("doctor", "--gpu", env={})
     assert answer.status == 0, answer.out
     working = {part for part, outcome in outcomes(answer.out).items() if outcome == "ok"}
@@ -42,8 +42,8 @@ def test_every_part_works_on_the_cpu(halo: CommandLine) -> None:
 
 
 @pytest.mark.nightly
+@pytest.mark.engines("trl")
 def test_a_wrong_merge_is_named(halo: CommandLine) -> None:
-    pytest.importorskip("trl", reason="training is not installed (trl)")
     (halo.directory / "sitecustomize.py").write_text(WRONG_MERGE)
     answer = halo("doctor", "--gpu", env={"PYTHONPATH": str(halo.directory)})
     assert answer.status == 1

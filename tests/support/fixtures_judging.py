@@ -7,19 +7,17 @@ from collections.abc import Iterator
 
 import pytest
 
-from halo_forge.errors import SandboxError
 from halo_forge.sandbox.base import Sandbox
 from halo_forge.sandbox.registry import open_sandbox
 from support.judging import Judges
+from support.machine import require_sandbox
 
 
 @pytest.fixture(scope="session")
 def sandbox() -> Iterator[Sandbox]:
     """The strict sandbox, as a run opens it."""
-    try:
-        opened = open_sandbox()
-    except SandboxError as error:
-        pytest.skip(str(error))
+    require_sandbox()
+    opened = open_sandbox()
     with contextlib.closing(opened):
         yield opened
 

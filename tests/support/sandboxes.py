@@ -12,7 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.errors import JudgeError, SandboxError
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import Command, ResourceLimits, Sandbox, Tier, Zygote
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
@@ -21,6 +20,7 @@ from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.sandbox.unsafe import UnsafeSandbox
 from halo_forge.types import Execution
 from halo_forge.verifiers.python.shipped import executor
+from support.machine import require_sandbox
 
 LIMITS = ResourceLimits(cpu_s=5, memory_mb=256, output_bytes=1 << 20, file_mb=8, tmp_mb=16, processes=32)
 PYTHON = "/usr/bin/python3"
@@ -70,14 +70,11 @@ class Box:
 
 @contextlib.contextmanager
 def opened(kind: str) -> Iterator[Box]:
-    try:
-        box = Box(kind)
-        ran = box.sh("true")
-    except (SandboxError, JudgeError) as error:
-        pytest.skip(str(error))
-    if ran.exit_code != 0:
-        pytest.skip(ran.stderr.decode())
+    require_sandbox(Tier.STRICT if "bubblewrap" in kind else Tier(kind.removeprefix("fair-")))
+    box = Box(kind)
     with contextlib.closing(box.sandbox):
+        ran = box.sh("true")
+        assert ran.exit_code == 0, ran.stderr
         yield box
 
 

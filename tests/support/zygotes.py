@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.errors import SandboxError
-from halo_forge.sandbox.base import RESULT_FD, Command, Sandbox
+from halo_forge.sandbox.base import RESULT_FD, Command, Sandbox, Tier
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
 from halo_forge.types import Execution, Language, Limits, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python.shipped import executor
 from halo_forge.verifiers.python.verifier import PythonVerifier
+from support.machine import require_sandbox
 
 WORLD = """
 import grp, os, pwd, resource, socket, stat, sys
@@ -112,10 +112,8 @@ class Afresh:
 
 @pytest.fixture(scope="module")
 def both() -> Iterator[Both]:
-    try:
-        made = Both()
-    except SandboxError as error:
-        pytest.skip(str(error))
+    require_sandbox(Tier.STRICT)
+    made = Both()
     with contextlib.closing(made.sandbox):
         yield made
 

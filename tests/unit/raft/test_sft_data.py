@@ -249,6 +249,7 @@ class TestHub:
     """What the package ``datasets`` says, without a network."""
 
     @pytest.mark.slow
+    @pytest.mark.engines("datasets")
     def test_it_cannot_be_reached(self, monkeypatch: pytest.MonkeyPatch) -> None:
         datasets = pytest.importorskip("datasets")
 
@@ -262,6 +263,7 @@ class TestHub:
             "org/data: no file, and the hub gave no data set: no way to org/data; give a JSONL file"
         )
 
+    @pytest.mark.engines("datasets")
     def test_its_rows(self, monkeypatch: pytest.MonkeyPatch) -> None:
         """Columns that a row has nothing in count as missing."""
         datasets = pytest.importorskip("datasets")

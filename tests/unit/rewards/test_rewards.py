@@ -124,6 +124,7 @@ def test_verl_is_told_what_is_wrong_with_its_data() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.engines("torch")
 def test_openrlhf_gets_tensors_and_the_prompt_is_not_the_answer() -> None:
     torch = pytest.importorskip("torch")
     prompt = f"<|im_start|>user\nLike this:\n```python\n{RIGHT}```<|im_end|>\n<|im_start|>assistant\n"
@@ -190,8 +191,8 @@ def test_the_examples_of_the_manual_run() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.engines("datasets")
 def test_verls_example_writes_data_that_its_reward_function_understands(tmp_path: Path) -> None:
-    pytest.importorskip("datasets")
     parquet = pytest.importorskip("pyarrow.parquet")
     example = runpy.run_path(str(ROOT / "examples" / "verl_grpo.py"))
     assert f"reward.custom_reward_function.path=pkg://{rewards.__name__}" in example["SETTINGS"]
@@ -206,10 +207,10 @@ def test_verls_example_writes_data_that_its_reward_function_understands(tmp_path
 
 
 @pytest.mark.filterwarnings("ignore")  # four libraries warn of each other
+@pytest.mark.engines("trl")
 def test_trls_example_trains_a_small_model(
     small_directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    pytest.importorskip("trl")
     output = tmp_path / "trained"
     words = f"grpo.py --model {small_directory} --output {output} --steps 1 --batch 4 --generations 2 --max-tokens 4"
     before = tmp_path / "before.json"

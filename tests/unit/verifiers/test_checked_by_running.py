@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import shutil
+
 import pytest
 
-from halo_forge.errors import ToolchainError
 from halo_forge.sandbox.base import Sandbox
 from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample
@@ -49,9 +50,8 @@ def test_with_flags_it_is_always_checked(sandbox: Sandbox) -> None:
 def _opened(sandbox: Sandbox, flags: tuple[str, ...] | None = None) -> tuple[Verifier, Recording]:
     seen = Recording(sandbox)
     verifier = open_verifier("node", JudgeContext(seen, Limits(cpu_s=1), flags))
-    try:
-        verifier.prepare(frozenset({Language.JAVASCRIPT}))
-    except ToolchainError as error:
-        pytest.skip(str(error))
+    if shutil.which("node") is None:
+        pytest.skip("not installed: node")
+    verifier.prepare(frozenset({Language.JAVASCRIPT}))
     seen.compiles = 0
     return verifier, seen

@@ -24,6 +24,7 @@ from halo_forge.verifiers.languages import java, javascript
 from halo_forge.verifiers.python.shipped import install_prefix
 from halo_forge.verifiers.registry import TOOLCHAINS, compiles_only, default_judges
 from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, Tool, find_tool
+from support.judging import missing_tools
 
 SPECS = [pytest.param(spec, id=f"{name}-{spec.language}") for name, specs in TOOLCHAINS.items() for spec in specs]
 LIMITS = ResourceLimits(cpu_s=1, memory_mb=1, output_bytes=1, file_mb=1, tmp_mb=1, processes=1)
@@ -227,12 +228,9 @@ class TestWarm:
         (tmp_path / "halo-forge").write_text("a file in the way")
         (spec,) = TOOLCHAINS[name]
         verifier = open_verifier(name, JudgeContext(sandbox, Limits()))
-        try:
-            assert verifier.prepare(frozenset({spec.language}))
-        except ToolchainError as error:
-            if "not installed" in str(error):
-                pytest.skip(str(error))
-            raise
+        if missing := missing_tools(spec.language, name):
+            pytest.skip(f"not installed: {', '.join(missing)}")
+        assert verifier.prepare(frozenset({spec.language}))
 
 
 def archive(name: str, content: bytes) -> bytes:

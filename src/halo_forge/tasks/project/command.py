@@ -17,7 +17,7 @@ from halo_forge._util.scripts import shell_script
 from halo_forge.errors import JudgeError, last_line
 from halo_forge.project import Project, Tree
 from halo_forge.sandbox.base import RESULT_PATH, WORKDIR, Command, ResourceLimits
-from halo_forge.tasks.project.reports import TestResult, read_report, with_test_names
+from halo_forge.tasks.project.reports import FailedBuilds, TestResult, failed_builds, read_report, with_test_names
 from halo_forge.types import Execution
 
 MAX_REPORT_BYTES = 32 * 1024 * 1024
@@ -43,6 +43,7 @@ class TestRun:
     report: str
     tests: list[TestResult]
     output: str
+    failed_builds: FailedBuilds = FailedBuilds()  # noqa: RUF009 (it is immutable)
 
     @property
     def is_report_cut(self) -> bool:
@@ -64,7 +65,9 @@ class TestRun:
         reports = [_plain(report, directory) for report in reports]
         tests = [test for report in reports for test in read_report(report)]
         output = _plain((execution.stderr + b"\n" + execution.stdout).decode(errors="replace"), directory)
-        return cls(execution, bool(built), "\n".join(reports), tests, output.strip())
+        report = "\n".join(reports)
+        not_built = failed_builds(report)
+        return cls(execution, bool(built), report, tests, (not_built.output + output).strip(), not_built)
 
 
 def project_command(

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import NamedTuple
 from xml.etree import ElementTree
 
 _CARGO_START = re.compile(r"^running \d+ tests?$", re.M)
@@ -29,6 +30,7 @@ _TAP_TEST = re.compile(
     re.M,
 )
 _GO_RESULT = re.compile(r"--- (PASS|FAIL|SKIP): (\S+) \(")
+_GO_BUILD_EVENT = re.compile(r'^\{.*(?:"Action":"build-output"|"FailedBuild":).*$', re.M)
 _JEST = re.compile(r'^\{\s*"(?:num\w+|testResults|success)"', re.M)  # npm prints the command before it
 _NOT_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f]")  # runners copy them from a test's output
 
@@ -86,6 +88,30 @@ def with_test_names(command: str) -> str:
 def lacks_test_names(report: str) -> bool:
     """Whether this is cargo's quiet output."""
     return re.search(r"^test result: \w+\. (?!0 passed; 0 failed)", report, re.M) is not None and " ... " not in report
+
+
+class FailedBuilds(NamedTuple):
+    """The packages that ``go test -json`` could not build, and the compiler's messages."""
+
+    packages: tuple[str, ...] = ()
+    output: str = ""
+
+    def explains(self, test: TestResult) -> bool:
+        """Whether a test did not run because its package was not built."""
+        return test.status is Status.MISSING and test.name.startswith(tuple(f"{name}." for name in self.packages))
+
+
+def failed_builds(report: str) -> FailedBuilds:
+    """Read the events in which Go 1.24 and newer report compile errors. Older versions print them as they are."""
+    packages, output = [], []
+    for line in _GO_BUILD_EVENT.findall(report):
+        with suppress(ValueError, KeyError, RecursionError):
+            event = json.loads(line)
+            if "FailedBuild" in event:
+                packages.append(str(event["Package"]))
+            else:
+                output.append(str(event["Output"]))
+    return FailedBuilds(tuple(packages), "".join(output))
 
 
 def unescaped(name: str) -> str:

@@ -347,7 +347,8 @@ def _verdict(
     if ended is not None and run.execution.killed_by is not None:
         limit = f"the commands {ended[1]}\n"
 
-    if not run.built or (none_ran and not limit and messages.says_not_compiled(output)):
+    is_not_compiled = (none_ran and messages.says_not_compiled(output)) or any(map(run.failed_builds.explains, failed))
+    if not run.built or (is_not_compiled and not limit):
         errors = limit + messages.compiler_errors(output, project)
         return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=limit + output, errors=errors)
 
@@ -387,6 +388,8 @@ def _output_with_load_errors(run: TestRun) -> str:
     not_loaded = [test.message for test in run.tests if test.status is Status.FAILED]
     output = "\n".join([*not_loaded, run.output]).strip()
     is_xml = run.report.startswith("<")
+    if run.failed_builds.packages:
+        return "\n".join([output, *(f"FAIL {package} [build failed]" for package in run.failed_builds.packages)])
     if run.tests or is_xml:
         return output
     return f"{output}\n{run.report}".strip()
