@@ -60,7 +60,7 @@ def generate(threads: str) -> None:
 
 @contextmanager
 def compiling(niceness: int | None) -> Iterator[None]:
-    """Keep a compiler busy. A run gives its judge the lowest priority while the model generates."""
+    """Keep a compiler busy. A run gives its judge a niceness of 10 while the model generates."""
     if niceness is None:
         yield
         return
@@ -71,9 +71,8 @@ def compiling(niceness: int | None) -> Iterator[None]:
 
 
 def threads() -> None:
-    settings = {"the default": (0, None), "one thread": (1, None)}
-    settings |= {f"`GOMP_SPINCOUNT={count}`": (0, str(count)) for count in (100, 10_000, 300_000)}
-    loads = {"idle": None, "beside the judge": 19, "beside another program": 0}
+    settings = {"the default": (0, None), "one thread": (1, None), "`GOMP_SPINCOUNT=300000`": (0, "300000")}
+    loads = {"idle": None, "beside the judge": 10, "beside another program": 0}
     speeds: dict[tuple[str, str], list[float]] = {(name, load): [] for name in settings for load in loads}
     for _ in range(ROUNDS):
         for (name, load), found in speeds.items():
