@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from typing import Any
 
 import pytest
 
 from halo_forge.errors import ModelError, UserError
-from halo_forge.models.base import SamplingSettings
+from halo_forge.models.base import SamplingSettings, capabilities
 from halo_forge.models.openai.address import parse_address
 from halo_forge.models.openai.engine import OpenAIEngine, default_sampling
 from halo_forge.runs.fields import parse_request_fields
@@ -199,3 +200,34 @@ def test_openrouter_gets_its_own_thinking_switch() -> None:
 
     with serving(act) as server:
         assert all(sample.reasoning for sample in ask(server, count=4, thinking=True))
+
+
+def test_a_claude_that_can_not_disable_thinking_gets_the_type_that_it_asks_for() -> None:
+    def act(number: int, body: Body) -> Act:
+        if body.get("thinking") == {"type": "disabled"}:
+            return error(400, '"thinking.type.disabled" is not supported. Use "thinking.type.between_tools".')
+        return right(number, body)
+
+    with serving(act) as server:
+        assert [sample.error for sample in ask(server, thinking=False)] == [None]
+    assert server.asked[-1].body["thinking"] == {"type": "between_tools"}
+
+
+def test_thinking_that_claude_only_counts_is_noticed() -> None:
+    def act(number: int, body: Body) -> Act:
+        usage = {"input_tokens": 5, "output_tokens": 2700, "output_tokens_details": {"thinking_tokens": 2500}}
+        return Act(answer(body) | {"usage": usage})
+
+    with serving(act) as server:
+        assert [sample.think_tokens for sample in ask(server)] == [2500]
+        with pytest.raises(ModelError, match="still thinks"):
+            ask(server, thinking=False)
+
+
+def test_the_context_is_read_from_anthropics_list_of_models() -> None:
+    card = {"id": "tiny", "type": "model", "display_name": "Tiny", "max_input_tokens": 1_000_000}
+    with (
+        serving(pages={"/v1/models": {"data": [card]}}) as server,
+        closing(OpenAIEngine(parse_address(server.url, {}), SamplingSettings())) as engine,
+    ):
+        assert capabilities(engine).context == 1_000_000

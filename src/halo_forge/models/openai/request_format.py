@@ -188,7 +188,7 @@ def without_rejected(
     refused = {name for name in form.optional(settings) if rejected.names(name)}
     if _BECAUSE_OF_THINKING.search(message):
         refused.discard("thinking")
-    elif settings.thinking and (asked_for := _thinking_field(form.thinking, message)) is not form.thinking:
+    elif (asked_for := _thinking_field(form.thinking, message, settings.thinking)) is not form.thinking:
         return replace(form, thinking=asked_for)
     if refused:
         return replace(form, dropped=form.dropped | refused, group=1)
@@ -208,8 +208,10 @@ def without_rejected(
     return None
 
 
-def _thinking_field(sent: ThinkingField, message: str) -> ThinkingField:
+def _thinking_field(sent: ThinkingField, message: str, is_on: bool | None) -> ThinkingField:
     """The format of the field ``thinking`` that the server's error message asks for. No format is tried twice."""
+    if not is_on:
+        return ThinkingField.BETWEEN_TOOLS if is_on is False and "between_tools" in message else sent
     if sent is ThinkingField.PLAIN and "budget_tokens" in message:
         return ThinkingField.BUDGET
     return ThinkingField.ADAPTIVE if "adaptive" in message else sent

@@ -16,17 +16,21 @@ _MIN_THINK_BUDGET = 1024  # tokens of thinking; Anthropic takes no fewer
 
 
 class ThinkingField(Enum):
-    """The formats of the request field ``thinking`` that enable thinking.
+    """The formats of the request field ``thinking``.
 
-    Each Anthropic model accepts only one of `BUDGET` and `ADAPTIVE`.
+    To enable thinking, each Anthropic model accepts only one of `BUDGET` and `ADAPTIVE`. To disable it, some take
+    `BETWEEN_TOOLS` instead of `PLAIN`.
     """
 
     PLAIN = auto()
     BUDGET = auto()
     ADAPTIVE = auto()
+    BETWEEN_TOOLS = auto()
 
     def value_for(self, settings: SamplingSettings) -> JSONObject:
         """The field's value. Without ``--think-budget``, half of the tokens are for thinking."""
+        if not settings.thinking:
+            return {"type": "between_tools" if self is ThinkingField.BETWEEN_TOOLS else "disabled"}
         if self is not ThinkingField.BUDGET:
             return {"type": "adaptive" if self is ThinkingField.ADAPTIVE else "enabled"}
         by_default = max(_MIN_THINK_BUDGET, settings.max_total_tokens // 2)
@@ -56,11 +60,11 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
     if api is Api.RESPONSES:
         return fields if settings.thinking else {**fields, "reasoning": {"effort": "none"}}
     if api is Api.MESSAGES:
-        return {**fields, "thinking": thinking.value_for(settings) if settings.thinking else {"type": "disabled"}}
+        return {**fields, "thinking": thinking.value_for(settings)}
     fields["chat_template_kwargs"] = settings.template_arguments
-    if not settings.thinking:
-        return {**fields, "thinking": {"type": "disabled"}, "reasoning_effort": "none"}
     fields["thinking"] = thinking.value_for(settings)
+    if not settings.thinking:
+        return {**fields, "reasoning_effort": "none"}
     if settings.reasoning_effort is None:  # OpenRouter's switch, which an effort implies
         fields["reasoning"] = {"enabled": True}
     return fields

@@ -167,7 +167,7 @@ async def _described(client: ServerClient, card: Mapping[str, Any], cards: Seque
     return ServedModel(
         name,
         kind,
-        context=count_in(card, "max_model_len") or count_in(card.get("meta"), "n_ctx"),
+        context=count_in(card, "max_model_len", "max_input_tokens") or count_in(card.get("meta"), "n_ctx"),
         aliases=frozenset(aliases),
         answers_any_name=owner in _ANSWER_ANY_NAME,
         has_ollama_api=version is not None,

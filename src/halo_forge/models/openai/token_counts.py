@@ -17,9 +17,8 @@ def _tokens(usage: JSONObject) -> tuple[int | None, int | None, int | None]:
     prompt = count_in(usage, "prompt_tokens", "input_tokens")
     generated = count_in(usage, "completion_tokens", "output_tokens")
     total = count_in(usage, "total_tokens")
-    reasoning = count_in(
-        usage.get("completion_tokens_details") or usage.get("output_tokens_details"), "reasoning_tokens"
-    )
+    details = usage.get("completion_tokens_details") or usage.get("output_tokens_details")
+    reasoning = count_in(details, "reasoning_tokens", "thinking_tokens")
     reasoning = count_in(usage, "reasoning_tokens") if reasoning is None else reasoning
     if total is not None and prompt is not None:
         uncounted = total - prompt - (generated or 0)
