@@ -11,7 +11,7 @@ import signal
 import socket
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from http.client import HTTPConnection
@@ -263,6 +263,39 @@ def test_what_is_late_is_answered_before_the_client_gives_up(monkeypatch: pytest
 
     try:
         assert asyncio.run(status()) == 504
+    finally:
+        programs.close()
+        judge.close()
+
+
+def test_a_request_with_too_many_values_is_refused(server: httpx.Client) -> None:
+    response = server.post("/judge", content=b'{"answer": [' + b"0," * app.MAX_VALUES + b"0]}")
+    assert (response.status_code, "JSON values" in response.json()["error"]) == (413, True)
+
+
+def test_the_open_requests_share_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(app, "MAX_OPEN_BYTES", 1000)
+    programs, judge = Programs(JudgeConfig(), 1), Judge(1)
+    body = b"{" + b" " * 600 + b"}"  # it is refused as invalid once it has been read
+
+    async def statuses() -> list[int]:
+        has_sent, may_end = asyncio.Event(), asyncio.Event()
+
+        async def slowly() -> AsyncIterator[bytes]:
+            yield body
+            has_sent.set()
+            await may_end.wait()
+
+        transport = httpx.ASGITransport(app.JudgeServer(judge, programs, workers=1, queue=9).app())
+        async with httpx.AsyncClient(transport=transport, base_url="http://127.0.0.1") as client:
+            first = asyncio.create_task(client.post("/judge", content=slowly()))
+            await has_sent.wait()
+            second = await client.post("/judge", content=body)
+            may_end.set()
+            return [one.status_code for one in (await first, second, await client.post("/judge", content=body))]
+
+    try:
+        assert asyncio.run(statuses()) == [422, 503, 422]
     finally:
         programs.close()
         judge.close()

@@ -9,9 +9,11 @@ from __future__ import annotations
 import asyncio
 import base64
 import hmac
+import io
 import json
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import asdict
 from http import HTTPStatus
 from typing import Any
@@ -24,6 +26,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from halo_forge._util.json_errors import json_fault
+from halo_forge._util.json_size import BYTES_PER_VALUE, count_values
 from halo_forge.cluster.node import Installation, installed_version
 from halo_forge.dependencies.store import installed
 from halo_forge.errors import ToolchainError, UserError
@@ -38,6 +41,8 @@ from halo_forge.types import JSONObject, Language, Problem, Sample, SampleForm, 
 from halo_forge.version import __version__
 
 MAX_BODY_BYTES = 64 * 1024 * 1024
+MAX_VALUES = 2_000_000  # of a request's JSON
+MAX_OPEN_BYTES = 256 * 1024 * 1024  # of all open requests: their bodies, or their values if those take more
 _RUN_CODE_MARGIN_S = 8.0  # verl's client waits 10 s longer than both time limits
 _JUDGE_DEADLINE_S = 110.0  # slime waits for 120 s, OpenRLHF for 180 s
 _CLIENT_LEFT = 499  # nginx's status for this case; only the metrics see it
@@ -90,6 +95,7 @@ class JudgeServer:
         self._limit = workers + queue
         self._token = token
         self._open = 0
+        self._open_bytes = 0
         self._registry = CollectorRegistry()
         self._requests = Counter(
             "halo_forge_requests", "Requests by HTTP status.", ["path", "status"], registry=self._registry
@@ -146,7 +152,10 @@ class JudgeServer:
             return _error(when_full, f"{self._limit} requests are open already; try again")
         self._open += 1
         try:
-            return _json_response(await _until_client_leaves(request, handler(await request.body())))
+            async with self._body(request, when_full) as body:
+                return _json_response(await _until_client_leaves(request, handler(body)))
+        except _Refused as refused:
+            return _error(refused.status, str(refused))
         except ClientDisconnect:
             return Response(status_code=_CLIENT_LEFT)
         except asyncio.CancelledError:  # only the HTTP server cancels, when it shuts down
@@ -165,6 +174,38 @@ class JudgeServer:
             return _error(HTTPStatus.SERVICE_UNAVAILABLE, f"no verdict, and so no reward: {error}")
         finally:
             self._open -= 1
+
+    @asynccontextmanager
+    async def _body(self, request: Request, when_full: HTTPStatus) -> AsyncIterator[bytes]:
+        """A request's body, which counts towards `MAX_OPEN_BYTES` meanwhile. Raises `_Refused` past a limit."""
+        claimed = 0
+
+        def claim(size: int) -> bool:
+            """Whether the request has got room for `size` bytes. If not, it has none left."""
+            nonlocal claimed
+            self._open_bytes -= claimed
+            claimed = size if self._open_bytes + size <= MAX_OPEN_BYTES else 0
+            self._open_bytes += claimed
+            return claimed == size
+
+        full = f"the open requests may have {MAX_OPEN_BYTES // 1024**2} MB together; try again"
+        try:
+            received, has_room = io.BytesIO(), True
+            async for chunk in request.stream():  # to its end, as for a full queue
+                if has_room := has_room and claim(received.tell() + len(chunk)):
+                    received.write(chunk)
+                else:
+                    received.close()
+            if not has_room:
+                raise _Refused(when_full, full)
+            body = received.getvalue()
+            if (values := count_values(body, MAX_VALUES)) > MAX_VALUES:
+                raise _Refused(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request may have {MAX_VALUES:,} JSON values")
+            if not claim(max(len(body), BYTES_PER_VALUE * values)):
+                raise _Refused(when_full, full)
+            yield body
+        finally:
+            self._open_bytes -= claimed
 
     def _is_allowed(self, request: Request) -> bool:
         """Whether the request has the token: as a bearer, or as the password in ``http://any:TOKEN@host``.
@@ -269,6 +310,14 @@ class JudgeServer:
         if not self._is_allowed(request):
             return _error(HTTPStatus.UNAUTHORIZED, "the token is missing or wrong")
         return Response(generate_latest(self._registry), media_type=CONTENT_TYPE_LATEST)
+
+
+class _Refused(Exception):
+    """The request is past a limit."""
+
+    def __init__(self, status: HTTPStatus, message: str) -> None:
+        super().__init__(message)
+        self.status = status
 
 
 class _NoVerdict(Exception):

@@ -96,7 +96,7 @@ def _key_of(raw: bytes) -> SampleKey | None:
     """The sample of a line; ``None`` if the line is damaged, or has a server's error in place of a text."""
     try:
         head = msgspec.json.decode(raw, type=_Head)
-    except ValueError:
+    except (ValueError, RecursionError):
         return None
     return (head.problem_id, head.index) if head.error is None else None
 

@@ -32,7 +32,10 @@ class StepLine:
 
 def decode_step(raw: bytes) -> StepLine:
     """The content of a line. Raises `ValueError` if it is damaged."""
-    return msgspec.json.decode(raw, type=StepLine)
+    try:
+        return msgspec.json.decode(raw, type=StepLine)
+    except RecursionError as error:
+        raise ValueError("nested too deeply") from error
 
 
 class StepLog:

@@ -19,9 +19,9 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from http import HTTPStatus
-from http.server import BaseHTTPRequestHandler
 from urllib.parse import parse_qs
 
+from halo_forge._util.http_head import LimitedHandler
 from halo_forge.errors import HaloForgeError
 from halo_forge.report.html.runs import page_address
 from halo_forge.view.site import Site, UnknownRun
@@ -133,7 +133,7 @@ class ViewServer(socketserver.ThreadingTCPServer):
         return _text(HTTPStatus.NOT_FOUND, "there is no such page")
 
 
-class _Handler(BaseHTTPRequestHandler):
+class _Handler(LimitedHandler):
     """Answers GET. The base class refuses every other method."""
 
     server: ViewServer

@@ -209,5 +209,5 @@ def _raft_run(path: Path) -> RaftRun | None:
     try:
         summary = json.loads(path.read_bytes())
         return read_run(summary) if is_summary(summary) else None
-    except (KeyError, TypeError, ValueError, AttributeError, IndexError):
+    except (KeyError, TypeError, ValueError, AttributeError, IndexError, RecursionError):
         raise ResultFileError(f"{quote_path(str(path))} is damaged; run the command of its run again") from None

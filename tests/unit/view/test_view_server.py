@@ -197,6 +197,21 @@ def test_runs_of_earlier_releases_and_of_raft_are_shown_and_a_damaged_one_is_nam
         assert {name: get(server.url, "page", run=name)[0] for name in names} == dict.fromkeys(names, 200)
 
 
+def test_deeply_nested_files_break_only_their_own_run(folder: Path, tmp_path: Path) -> None:
+    copy = Path(shutil.copytree(folder, tmp_path / "copy"))
+    nested = "[" * 100_000 + "]" * 100_000
+    (copy / "summary.json").write_text(f'{{"chosen_cycle": {nested}}}')
+    for name in ("samples", "generated", "steps", "problems"):
+        with (copy / f"zero.{name}.jsonl").open("a") as file:
+            file.write(f'{{"problem_id": "z", "index": 1, "more": {nested}}}\n')
+    with viewing(copy) as server:
+        status, page = get(server.url, "runs")
+        assert (status, "zero.json" in page, page.count("cannot be read")) == (200, True, 1)
+        assert get(server.url, "page", run="summary.json")[0] == 409
+        assert get(server.url, "page", run="zero.json")[0] == 200
+        assert get(server.url, "search", run="zero.json", text="more")[0] == 200
+
+
 @pytest.mark.slow
 def test_the_command_prints_its_address_and_refuses_a_taken_port(folder: Path) -> None:
     command = [sys.executable, "-m", "halo_forge", "view"]

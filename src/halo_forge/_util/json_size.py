@@ -1,0 +1,38 @@
+"""Measures JSON that is not trusted: the values of a text before it is parsed, and the depth of a value afterwards.
+
+A text's length says little about its memory: ``{},`` has three bytes, and takes about 70 as a Python object.
+"""
+
+from __future__ import annotations
+
+BYTES_PER_VALUE = 80
+_SLICE_BYTES = 256 * 1024  # splitting the whole text at once would itself take too much memory
+
+
+def count_values(text: bytes, most: int) -> int:
+    """An upper bound of the number of values in a JSON text. Counting stops soon after `most`."""
+    if b"\0" in text[:4]:  # UTF-16 or UTF-32, in which a quotation mark's byte may be a part of any character
+        return 1 + _separators(text)
+    unescaped = text.replace(b"\\\\", b"").replace(b'\\"', b"")
+    count, quotes = 1, 0
+    for start in range(0, len(unescaped), _SLICE_BYTES):
+        pieces = unescaped[start : start + _SLICE_BYTES].split(b'"')
+        count += _separators(b"".join(pieces[quotes % 2 :: 2]))
+        quotes += len(pieces) - 1
+        if count > most:
+            break
+    return count
+
+
+def is_deeper(value: object, most: int) -> bool:
+    """Whether a JSON value has more than `most` levels of arrays and objects."""
+    level = [value] if isinstance(value, dict | list) else []
+    for _ in range(most):
+        children = (one.values() if isinstance(one, dict) else one for one in level)
+        level = [child for several in children for child in several if isinstance(child, dict | list)]
+    return bool(level)
+
+
+def _separators(text: bytes) -> int:
+    """Every value but the outermost one follows a comma, or is the first in its array or object."""
+    return text.count(b",") + text.count(b"[") + text.count(b"{")
