@@ -1,4 +1,4 @@
-"""Compares scores with file size, memory, speed, energy and cost, and finds the Pareto front for each."""
+"""Compares scores with file size, memory, speed, energy, tokens and cost, and finds the Pareto front for each."""
 
 from __future__ import annotations
 
@@ -106,7 +106,21 @@ def _energy(results: Sequence[Result]) -> float | None:
 
 
 def _cost(results: Sequence[Result]) -> float | None:
-    return _ratio((None if r.cost is None else r.cost.total for r in results), (r.solved for r in results))
+    return _ratio(map(_total_cost, results), (r.solved for r in results))
+
+
+def _total_cost(result: Result) -> float | None:
+    return None if result.cost is None else result.cost.total
+
+
+def _per_episode(amount: Callable[[Result], float | None]) -> Callable[[Sequence[Result]], float | None]:
+    """An agent's mean amount. Tokens and cost include the episodes without a verdict."""
+
+    def of(results: Sequence[Result]) -> float | None:
+        episodes = (None if r.agent is None else r.agent.episodes + r.unscored for r in results)
+        return _ratio(map(amount, results), episodes)
+
+    return of
 
 
 def _ran_here(result: Result) -> bool:
@@ -147,4 +161,9 @@ RESOURCES = (
     Resource("tokens_per_second", "speed", "tokens/s", _speed, more_is_better=True),
     Resource("wh_per_solved", "energy per solved problem", "Wh", _energy),
     Resource("cost_per_solved", "cost per solved problem", "USD", _cost),
+    Resource("prompt_tokens_per_episode", "tokens in per episode", "tokens", _per_episode(lambda r: r.tokens.prompt)),
+    Resource(
+        "completion_tokens_per_episode", "tokens out per episode", "tokens", _per_episode(lambda r: r.tokens.completion)
+    ),
+    Resource("cost_per_episode", "cost per episode", "USD", _per_episode(_total_cost)),
 )

@@ -11,6 +11,7 @@ import contextlib
 import hashlib
 import math
 import threading
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -89,12 +90,14 @@ def run_suite(
             listener(Note(f"{titles[cell]} failed: {failure}", alarming=True))
     if not results:
         raise SuiteFailed("no run of the suite has a result; fix the causes above, and run the same command again")
-    table = _table(results, [specs[cell] for cell in results])
+    names = _row_names(suite, results)
+    rows = {(names[model], benchmark): result for (model, benchmark), result in results.items()}
+    table = _table(rows, [specs[cell] for cell in results])
     failed = (f"{titles[cell]} failed: {why}" for cell, why in failures.items())
     table = replace(table, remarks=(*failed, *table.remarks))
     if page is not None:
         write_comparison_page(page, table, listener)
-    return SuiteResult(table, results, failures)
+    return SuiteResult(table, rows, {(names[model], name): why for (model, name), why in failures.items()})
 
 
 def plan_suite(
@@ -152,6 +155,14 @@ def _with_engine_errors(function: ModelFunction) -> ModelFunction:
             raise EngineError(f"the model's function raised {error!r}") from error
 
     return ask
+
+
+def _row_names(suite: Suite, results: Mapping[tuple[str, str], Result]) -> dict[str, str]:
+    """For each model of the suite, the name of its row. Servers with the same model keep their addresses too."""
+    names = {model: model for model in suite.models}
+    names |= {model: one.model or model for (model, _), one in results.items() if suite.is_named_by_server(model)}
+    uses = Counter(names.values())
+    return {model: name if name == model or uses[name] == 1 else f"{name} ({model})" for model, name in names.items()}
 
 
 def _table(results: Mapping[tuple[str, str], Result], specs: list[RunSpec]) -> Leaderboard:

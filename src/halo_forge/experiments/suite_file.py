@@ -63,9 +63,14 @@ class Suite:
         """The settings of one model on one benchmark."""
         shared = {name: value for name, value in self.shared.items() if name not in _OF_THE_SUITE}
         output = self.folder / safe_name(benchmark) / f"{safe_name(model)}.json"
-        return _layered(
-            shared, self.benchmarks[benchmark], {"model_name": model}, self.models[model], {"output": output}
-        )
+        name = {} if self.is_named_by_server(model) else {"model_name": model}
+        return _layered(shared, self.benchmarks[benchmark], name, self.models[model], {"output": output})
+
+    def is_named_by_server(self, model: str) -> bool:
+        """Whether only its server can name this model. Its files have the address, because the server may be down."""
+        entry = self.models[model]
+        is_address = isinstance(entry["model"], str) and "://" in entry["model"] and "#" not in entry["model"]
+        return is_address and "model_name" not in entry and model == _default_name(entry, "model")
 
     def specs(self, **changes: Any) -> dict[tuple[str, str], RunSpec]:
         """The run of each model on each benchmark, model by model."""

@@ -245,7 +245,12 @@ def comparison_table(comparison: Comparison) -> Table:
         if not all(is_agent(other.result) for other in comparison.rows):
             # An agent's compile rate mostly counts empty patches.
             cells["compile rate"] = Cell(UNKNOWN) if is_agent(row.result) else rate_cell(row.compile_rate)
-        cells |= {"tokens": _tokens(row), "time": _time(row)}
+        tokens = row.result.tokens
+        if any(is_agent(other.result) for other in comparison.rows):  # an agent reads far more than it writes
+            cells |= {"tokens in": _tokens(row, tokens.prompt), "tokens out": _tokens(row, tokens.completion)}
+        else:
+            cells["tokens"] = _tokens(row, tokens.completion)
+        cells["time"] = _time(row)
         if any(other.result.energy_wh is not None for other in comparison.rows):
             cells["energy"] = energy_cell(row.result.energy_wh)
         table.append(cells)
@@ -298,12 +303,13 @@ def energy_cell(energy_wh: float | None) -> Cell:
     return Cell(UNKNOWN if energy_wh is None else f"{format_significant(energy_wh)} Wh")
 
 
-def _tokens(row: Row) -> Cell:
-    tokens = row.result.tokens.completion
+def _tokens(row: Row, tokens: int | None) -> Cell:
     if tokens is None:
         return Cell(UNKNOWN)
     samples = sum(problem.n for problem in (first_try(row.result).problems or {}).values())
-    each = "an episode" if is_agent(row.result) else "a sample"
+    each = "a sample"
+    if is_agent(row.result):  # the tokens include those of episodes without a verdict
+        samples, each = samples + row.result.unscored, "an episode"
     return Cell(format_count(tokens), f"{tokens / samples:,.0f} {each}" if samples else "")
 
 

@@ -23,6 +23,8 @@ def score_title(compared: Comparison | Leaderboard) -> str:
 def format_amount(resource: Resource, amount: float) -> str:
     """An amount of a resource with its unit, such as ``4.68 GB``, ``105 MB`` or ``1250 tokens/s``."""
     value, unit = amount * resource.scale, resource.unit
+    if unit == "tokens":  # the title has the unit
+        return f"{value:,.0f}"
     if unit == "GB" and value < 1:
         value, unit = 1000 * value, "MB"
     return f"{value:.0f} {unit}" if value >= 100 else f"{format_significant(value)} {unit}"
