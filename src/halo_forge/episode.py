@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
@@ -96,6 +96,32 @@ class Call:
 
 
 @dataclass(frozen=True, slots=True)
+class Piece:
+    """One or more messages, or tools, of a `StoredRequest`. Steps and positions count from 0.
+
+    Attributes:
+        copy: a step, and the start and the end of the positions to copy from its request.
+        new: otherwise, one message or tool.
+        text: the content of a `new` message that has none. Each entry is a text, or else a step, the position of a
+            message in its request, and the start and the end of the characters to copy from that message.
+    """
+
+    copy: tuple[int, int, int] | None = None
+    new: dict[str, Any] | None = None
+    text: tuple[str | tuple[int, int, int, int], ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class StoredRequest:
+    """What the model was sent for one step of an agent program. `halo_forge.solvers.stored_requests` reads it."""
+
+    messages: tuple[Piece, ...]
+    tools: tuple[Piece, ...] = ()
+    stop: tuple[str, ...] = ()
+    seed: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class Step(HasUsage):
     """One reply of the model, and the results of its commands.
 
@@ -111,8 +137,9 @@ class Step(HasUsage):
             episode can be continued.
         duration_s: the elapsed time of the request and of the commands; ``None`` in the runs of earlier releases.
             For an agent program, it is that of the request alone.
-        aside: ``None`` in the main conversation.
-        told: what an agent program has newly told the model before this reply, besides the results of calls.
+        aside: ``None`` in the main conversation. It is only a label, and `request` does not depend on it.
+        told: for a reader, what an agent program has newly told the model, besides the results of calls.
+        request: ``None`` in our own loop, and in the episodes that programs played before requests were stored.
     """
 
     text: str
@@ -132,6 +159,7 @@ class Step(HasUsage):
     duration_s: float | None = field(default=None, compare=False, repr=False)  # equal steps take different times
     aside: SideStepKind | None = None
     told: str | None = None
+    request: StoredRequest | None = field(default=None, repr=False)
 
     @property
     def is_withheld(self) -> bool:
@@ -173,12 +201,14 @@ class Episode:
     """An agent's whole conversation.
 
     Attributes:
-        system, task: the system message and the first user message.
+        system, task: the system message and the first user message. With stored requests, `task` is what the agent
+            program was given, which it may have sent to the model in any form.
         ending: ``None`` if a failure of the server or the sandbox interrupted the episode.
         left_out: lines for the verdict, which name the changed files that do not count, and say why.
         keeps_echo: whether the steps still have their `Step.echo`.
         tools: the tools that an agent program has offered, in the form of OpenAI's chat API; ``None`` in our own loop.
         last_words: how an agent program ended and what it printed, if it failed or hung.
+        warnings: what the bridge has refused of an agent program's requests, or has not passed on.
     """
 
     format: AgentFormat
@@ -190,6 +220,25 @@ class Episode:
     keeps_echo: bool = False
     tools: list[dict[str, Any]] | None = None
     last_words: str | None = None
+    warnings: tuple[str, ...] = ()
+
+    @property
+    def has_requests(self) -> bool:
+        """Whether the steps have what the model was sent."""
+        return any(step.request is not None for step in self.steps)
+
+    @property
+    def lacks_requests(self) -> bool:
+        """Whether an agent program played it before requests were stored, so that its conversation is only inferred."""
+        return self.tools is not None and bool(self.steps) and not self.has_requests
+
+    def for_readers(self) -> Episode:
+        """The episode with an agent program's first message in its first step, if it is stored as the `task`."""
+        if not self.lacks_requests:
+            return self
+        first = next((number for number, step in enumerate(self.steps) if step.aside is None), None)
+        steps = (replace(step, told=self.task) if number == first else step for number, step in enumerate(self.steps))
+        return replace(self, task="", steps=tuple(steps))
 
     @property
     def can_continue(self) -> bool:

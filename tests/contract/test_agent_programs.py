@@ -14,8 +14,19 @@ import halo_forge as hf
 from halo_forge.solvers.program.definition import read_program, shipped_programs
 from support import container
 from support.agents import FIX, is_probe, project
-from support.programs import SUBMIT, SUMMARY, in_order, reply, shell, tool
-from support.serving import Body, serving
+from support.programs import (
+    SUBMIT,
+    SUMMARY,
+    essence,
+    in_order,
+    rebuilt_bodies,
+    reply,
+    shell,
+    stored_episode,
+    tool,
+    whole_file,
+)
+from support.serving import Act, Body, serving
 
 pytestmark = pytest.mark.slow
 
@@ -31,7 +42,7 @@ EDITS: dict[str, tuple[Body, Body]] = {
     "pi": (tool("read", path=FILE), tool("edit", path=FILE, edits=[{"oldText": WRONG, "newText": RIGHT}])),
     "qwen-code": (tool("read_file", file_path=FILE), tool("edit", file_path=FILE, old_string=WRONG, new_string=RIGHT)),
 }
-"""How each program reads a file, and edits it."""
+"""How each program with tools reads a file, and edits it."""
 
 
 @pytest.fixture(params=shipped_programs())
@@ -42,30 +53,37 @@ def program(request: pytest.FixtureRequest) -> str:
     return str(request.param)
 
 
-def test_a_program_edits_keeps_thinking_and_summarises_a_full_context(program: str, tmp_path: Path) -> None:
+def replies_of(program: str) -> list[Act]:
+    if program == "aider":  # it has no tools, and asks again if its linter complains
+        edits = (whole_file(f"def twice(n):\n    return {value}") for value in ("2 * m", RIGHT))
+        return [reply(edit, thinking=THOUGHT) for edit in edits]
     read, edit = EDITS[program]
     long_output = shell(program, "seq -f 'line %30g of a long output' 900")
-    summarises = program != "mini-swe-agent"
-    replies = [
+    return [
         reply("I read the file.", read, thinking=THOUGHT),
         reply("I fix it.", edit),
         reply("", long_output),
         reply("", long_output),
         reply("", shell(program, "true"), prompt_tokens=CONTEXT - 1500),
         reply("", shell(program, "echo checked")),
-        reply("Done.") if summarises else reply("", shell(program, SUBMIT)),
+        reply("", shell(program, SUBMIT)) if program == "mini-swe-agent" else reply("Done."),
     ]
-    with serving(in_order(replies), context=CONTEXT) as server:
+
+
+def test_a_program_edits_keeps_thinking_and_summarises_a_full_context(program: str, tmp_path: Path) -> None:
+    replies, has_tools = replies_of(program), program in EDITS
+    summarises = has_tools and program != "mini-swe-agent"
+    with serving(in_order(replies, has_tools=has_tools), context=CONTEXT) as server:
         result = hf.run(server.url, [project("a")], agent_program=program, output=tmp_path / "r.json")
     (sample,) = map(json.loads, (tmp_path / "r.samples.jsonl").read_text().splitlines())
     episode = sample["episode"]
     asked = [one.body for one in server.asked if not is_probe(one.body)]
 
     assert (sample["outcome"], episode["ending"], episode.get("left_out")) == ("accepted", "finished", None)
-    assert WRONG in episode["steps"][0]["calls"][0]["output"]
-    assert [message.get("reasoning_content") for message in asked[1]["messages"]].count(THOUGHT) == 1
+    assert WRONG in (episode["steps"][0]["calls"][0]["output"] if has_tools else episode["steps"][0]["told"])
+    assert [message.get("reasoning_content") for message in asked[1]["messages"]].count(THOUGHT) == has_tools
     assert [message["role"] for message in asked[-1]["messages"]].count("system") == 1
-    assert len(episode["steps"]) == len(asked)
+    assert sorted(rebuilt_bodies(stored_episode(tmp_path / "r.samples.jsonl"))) == sorted(map(essence, asked))
     assert {step["aside"] for step in episode["steps"] if "aside" in step} == ({"summary"} if summarises else set())
     assert sum("aside" not in step for step in episode["steps"]) == len(replies)
     assert (SUMMARY in json.dumps(asked[-1]["messages"])) == summarises

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import signal
 import threading
 from collections.abc import Mapping, Sequence
@@ -13,10 +14,12 @@ from typing import Any
 import jsonschema
 import pytest
 
+import halo_forge as hf
 from e2e.conftest import Answer, CommandLine
 from e2e.test_agent import outputs, samples
 from e2e.test_run import schema
 from support.agents import FIX, SECRET, Turn, bash, is_probe, project, said, scripted
+from support.programs import essence, rebuilt_bodies, stored_episode
 from support.serving import Act, Body, error, serving
 
 pytestmark = pytest.mark.slow
@@ -214,10 +217,103 @@ def test_a_suite_ranks_programs_and_a_file_needs_only_a_command(halo: CommandLin
     ask = 'import os, urllib.request as u; e = os.environ; body = b\'{"input": "Hi"}\''
     ask += "; u.urlopen(u.Request(e['OPENAI_BASE_URL'] + '/responses', body, {'x-api-key': e['OPENAI_API_KEY']}))"
     (halo.directory / "idle.toml").write_text(f'command = """python - <<\'END\'\n{ask}\nEND"""')
+    prices = ("price_in = 1000", "price_out = 0")
     with serving(rule_of({"a": [FIX], "b": [FIX]})) as server:
-        rows = [f'[[models]]\nmodel = "{server.url}#tiny"\nagent_program = "{name}.toml"' for name in ("coder", "idle")]
-        (halo.directory / "s.toml").write_text("\n".join(['benchmarks = ["problems.jsonl"]', *rows]))
+        rows = [f'[[models]]\nmodel = "{server.url}"\nagent_program = "{name}.toml"' for name in ("coder", "idle")]
+        (halo.directory / "s.toml").write_text("\n".join(['benchmarks = ["problems.jsonl"]', *prices, *rows]))
         answer = halo("benchmark", "suite", "s.toml", "--output", "out")
     assert answer.status == 0, answer.err
     ranked = [line for line in answer.out.splitlines() if "tiny in" in line and "%" in line]
     assert ("tiny in coder" in ranked[0], "100.0%" in ranked[0], "tiny in idle" in ranked[1]) == (True, True, True)
+    assert ("tokens in per episode" in answer.out, "cost per episode" in answer.out) == (True, True)
+    models = hf.compare([halo.directory / "out"]).trade_offs
+    amounts = {one.resource.key: sorted(point.amount for point in one.points.values()) for one in models}
+    per_episode = [amounts[f"{key}_per_episode"] for key in ("prompt_tokens", "completion_tokens", "cost")]
+    assert per_episode == [[100, 200], [7, 14], pytest.approx([0.1, 0.2])]
+    compared = halo("benchmark", "compare", "out").out
+    assert ("tokens in" in compared, "200 an episode" in compared, "14 an episode" in compared) == (True, True, True)
+
+
+def test_a_program_that_is_not_installed_gets_its_hint(halo: CommandLine) -> None:
+    prepare(halo, ["a"])
+    (halo.directory / "coder.toml").write_text('command = "no-such-coder --yes"\ninstall = "pipx install coder"')
+    answer = play(halo, {})
+    assert answer.status == 2
+    assert answer.complaint.endswith("there is no no-such-coder on PATH; install it (pipx install coder)")
+
+
+def test_a_strict_server_gets_notes_in_results_and_the_export_has_examples_as_context(halo: CommandLine) -> None:
+    example = '{"role": "user", "content": "Add 1."}, {"role": "assistant", "content": "n + 1"}'
+    program = PROGRAM.replace("headers = ", f"messages[1:1] = [{example}]\nheaders = ")
+    program += '    messages.append({"role": "user", "content": "Keep your plan."})\n'
+    prepare(halo, ["a"])
+    (halo.directory / "coder.py").write_text(program)
+
+    def act(number: int, body: Body) -> Act:
+        roles = " ".join(message["role"] for message in body["messages"])
+        if "tool user" in roles:
+            return error(400, "Unexpected role 'user' after role 'tool'")
+        return said() if "tool" in roles else said("", bash(FIX))
+
+    with serving(act) as server:
+        answer = halo(*RUN, "-m", server.url, "--agent-program", "coder.toml")
+    assert (answer.status, samples(halo)["a"]["outcome"]) == (0, "accepted"), answer.err
+    asked = [one.body for one in server.asked if not is_probe(one.body)]
+    assert rebuilt_bodies(stored_episode(halo.directory / "r.samples.jsonl")) == list(map(essence, asked))
+    assert asked[-1]["messages"][-1]["content"] == "Keep your plan."
+
+    shown = halo("benchmark", "report", "r.json", "--show", "a").out
+    assert shown.index("Fix it [a].") < shown.index("the program's message") < shown.index("│ n + 1")
+    assert halo("data", "export", "r.json", "--format", "sft", "--output", "sft.jsonl").status == 0
+    (row,) = halo.lines("sft.jsonl")
+    assert [one["content"] for one in row["messages"][:-1]] == [one["content"] for one in asked[-1]["messages"]]
+    assert [one.get("weight", 1) for one in row["messages"] if one["role"] == "assistant"] == [0, 1, 1]
+    assert row["prompt"] == asked[0]["messages"]
+
+
+def test_tools_that_the_server_refuses_stop_the_run_but_not_a_dry_run(halo: CommandLine) -> None:
+    prepare(halo, ["a"])
+    (halo.directory / "coder.py").write_text(PROGRAM.replace('"string"}', '"string", "pattern": "x"}'))
+
+    def act(number: int, body: Body) -> Act:
+        return error(400, "Pattern must start with '^'") if "pattern" in json.dumps(body) else said("", bash("true"))
+
+    with serving(act) as server:
+        command = (*RUN, "-m", server.url, "--agent-program", "coder.toml")
+        assert (halo(*command, "--dry-run").status, server.asked) == (0, [])
+        answer = halo(*command)
+    assert (answer.status, "the tools of coder (HTTP 400: Pattern must" in answer.complaint) == (2, True)
+
+
+def test_an_unknown_field_stops_the_check_and_later_faults_only_give_warnings(halo: CommandLine) -> None:
+    prepare(halo, ["a"])
+    (halo.directory / "coder.py").write_text(PROGRAM.replace('"temperature"', '"mood"'))
+    stopped = play(halo, {})
+    assert (stopped.status, "sends the field 'mood'" in stopped.complaint) == (2, True)
+
+    def sends(body: str) -> str:
+        request = f"u.Request(e['OPENAI_BASE_URL'] + '/messages/count_tokens', json.dumps({body}).encode(), key)"
+        start = "import json, os, urllib.request as u; e = os.environ; key = {'x-api-key': e['OPENAI_API_KEY']}"
+        return f'python -c "{start}; u.urlopen({request})" 2>&1 | tail -1'
+
+    (halo.directory / "coder.toml").write_text(f'{FILE}ignore = ["mood"]')
+    later = PROGRAM.replace('"temperature": 2', '"mood": 2, "hint": len(messages) > 4')
+    (halo.directory / "coder.py").write_text(later)
+    answer = play(halo, {"a": [sends("[{}] * 200_000"), FIX]})
+    sample = samples(halo)["a"]
+    assert (answer.status, sample["outcome"], "413" in outputs(sample)[0]) == (0, "accepted", True)
+    assert sample["episode"]["warnings"] == [
+        "the bridge does not know the field 'hint', so the model did not get it",
+        "the bridge refused a request: a request may have 200,000 JSON values at most",
+    ]
+    assert "the field 'hint'" in " ".join(answer.err.split())
+
+
+def test_an_episode_without_stored_requests_opens_with_a_warning(halo: CommandLine) -> None:
+    shutil.copytree(Path(__file__).parents[1] / "golden/program_run", halo.directory, dirs_exist_ok=True)
+    shown = halo("benchmark", "report", "r.json", "--show", "a").out
+    assert shown.index("Fix it [a].") < shown.index("│ Add 1.") < shown.index("$ sed") < shown.index("incomplete")
+    assert halo("benchmark", "report", "r.json", "--atif", "atif", "--html", "r.html").status == 0
+    exported = halo("data", "export", "r.json", "--format", "sft", "--output", "sft.jsonl")
+    assert "the conversation may be incomplete" in " ".join(exported.err.split())
+    assert len(halo.lines("sft.jsonl")[0]["messages"]) == 5

@@ -6,20 +6,26 @@ import json
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from pathlib import Path
 
+from halo_forge.episode import Episode
+from halo_forge.models.messages import Prompt
+from halo_forge.models.wire import chat
 from halo_forge.solvers.program.definition import read_program
+from halo_forge.solvers.stored_requests import rebuilt_requests
+from halo_forge.store import read_samples_file
 from support.agents import bash, call, is_probe, said
 from support.serving import Act, Body, delta, stream
 
 SUMMARY = "The function twice is fixed, and only the last check is left."
 SUBMIT = "echo COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
 _ASKS_FOR_SUMMARY = re.compile(r"summar(?:y|ize)|state_snapshot", re.IGNORECASE)
-# What makes each shell tool wait for a long command.
+# What makes each shell tool wait for a long command. llama-server's grammar insists on the order of the schema.
 _PATIENCE = {
     "claude-code": {"timeout": 600_000},
-    "codex": {"yield_time_ms": 600_000, "login": False},
-    "opencode": {"timeout": 600_000, "description": "Run a command"},
-    "qwen-code": {"timeout": 600_000, "is_background": False},
+    "codex": {"login": False, "yield_time_ms": 600_000},
+    "opencode": {"timeout": 600_000},
+    "qwen-code": {"is_background": False, "timeout": 600_000},
 }
 
 
@@ -43,14 +49,14 @@ def reply(text: str, *calls: Body, thinking: str = "", prompt_tokens: int = 100,
     return replace(stream(*events), after_s=after_s)
 
 
-def in_order(replies: Iterable[Act]) -> Callable[[int, Body], Act]:
+def in_order(replies: Iterable[Act], *, has_tools: bool = True) -> Callable[[int, Body], Act]:
     """The rule of a server for one episode: the replies one after another, and a summary whenever one is asked for."""
     remaining = iter(replies)
 
     def act(number: int, body: Body) -> Act:
         if is_probe(body):
             return said("", bash("true"))
-        if "tools" not in body or _asks_for_summary(body["messages"]):
+        if has_tools and ("tools" not in body or _asks_for_summary(body["messages"])):
             return reply(f"<summary><state_snapshot>\n{SUMMARY}\n</state_snapshot></summary>", prompt_tokens=50_000)
         return next(remaining, said())
 
@@ -61,3 +67,27 @@ def _asks_for_summary(messages: list[Body]) -> bool:
     if SUMMARY in json.dumps(messages) or all(message["role"] != "assistant" for message in messages):
         return False
     return messages[-1]["role"] == "user" and _ASKS_FOR_SUMMARY.search(messages[-1]["content"]) is not None
+
+
+def stored_episode(samples: Path) -> Episode:
+    """The only episode in a file of samples."""
+    (judged,) = read_samples_file(samples)
+    assert judged.sample.episode is not None
+    return judged.sample.episode
+
+
+def rebuilt_bodies(episode: Episode) -> list[str]:
+    """Each step's messages, tools and seed as a server of chat completions gets them, from the stored episode alone."""
+    prompts = (Prompt("", sent.messages, tools=sent.tools) for sent in rebuilt_requests(episode.steps))
+    seeds = (step.request and step.request.seed for step in episode.steps)
+    return [essence({**chat.request_fields(one), "seed": seed}) for one, seed in zip(prompts, seeds, strict=True)]
+
+
+def essence(body: Body) -> str:
+    """A request without the run's settings. It is a text, so that the order of keys counts too."""
+    return json.dumps([body["messages"], body.get("tools"), body.get("seed")])
+
+
+def whole_file(code: str) -> str:
+    """A reply with which Aider replaces the file of `support.agents.project`."""
+    return f"\n\ntwice.py\n```python\n{code}\n```"

@@ -100,11 +100,14 @@ def write_models(source: Path, folder: Path) -> None:
 
 
 @contextlib.contextmanager
-def llama_server(models: Path, folder: Path) -> Iterator[RealServer]:
+def llama_server(
+    models: Path, folder: Path, context: int = CONTEXT, *, is_verbose: bool = True
+) -> Iterator[RealServer]:
     """llama-server as a router, which starts a process for a model when that is first asked for."""
     port = _free_port()
-    command = ["llama-server", "--models-dir", str(models), "--host", "127.0.0.1", "--port", str(port), "--verbose"]
-    command += ["--ctx-size", str(CONTEXT), "--parallel", "1", "--threads", "1", "--no-warmup", "--offline"]
+    command = ["llama-server", "--models-dir", str(models), "--host", "127.0.0.1", "--port", str(port)]
+    command += ["--ctx-size", str(context), "--parallel", "1", "--threads", "1", "--no-warmup", "--offline"]
+    command += ["--verbose"] if is_verbose else []
     with _started(command, {}, port, folder) as server:
         yield server
 

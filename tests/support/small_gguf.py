@@ -136,13 +136,14 @@ def talkative_gguf(
     shares: Shares | None = None,
     renamed: Mapping[str, str] | None = None,
     template: str = "",
+    settings: Mapping[str, Any] | None = None,
 ) -> Path:
     """A model that writes tokens with the shares above, or with these, and may have other tokens and a template."""
     tokens = [(renamed or {}).get(token, token) for token in _tokens(source)]
     tensors = {name: np.full(shape, len(shape) == 1, dtype=np.float32) for name, shape in _shapes().items()}
     tensors["token_embd"], tensors["output"] = talkative(tokens, shares)
     changed = {"tokenizer.ggml.tokens": tokens} | ({"tokenizer.chat_template": template} if template else {})
-    return _with_first_words(source, tensors, place, gguf.GGMLQuantizationType.F32, changed)
+    return _with_first_words(source, tensors, place, gguf.GGMLQuantizationType.F32, changed | dict(settings or {}))
 
 
 def talkative(tokens: Sequence[str], shares_after: Shares | None = None) -> tuple[Any, Any]:

@@ -271,8 +271,8 @@ class AgentOptions(Options):
         str | None,
         path_option(
             metavar="NAME|FILE",
-            help="Let the model work in this program: claude-code, codex, opencode, pi, qwen-code, mini-swe-agent, "
-            "or one that a TOML file defines.",
+            help="Let the model work in this program: aider, claude-code, codex, opencode, pi, qwen-code, "
+            "mini-swe-agent, or one that a TOML file defines.",
             autocompletion=completion.agent_programs,
         ),
     ] = None

@@ -74,7 +74,9 @@ def _rows_of_results(
         for source in sources:
             index.add(source, cancel)
         _note_unknown_ends(index.unknown_ends, listener)
-        to_rows = rows.of_samples(spec.format, has_repairs=_has_repairs(sources), has_tools=index.has_tools)
+        _warn_of_inferred(index.inferred if spec.format == "sft" else 0, listener)
+        has_context = index.has_context or _has_repairs(sources)
+        to_rows = rows.of_samples(spec.format, has_context=has_context, has_tools=index.has_tools)
         for problem in problems:
             if problem.hash not in allowed:
                 dropped[_FORGEABLE] += index.count(problem)
@@ -90,6 +92,13 @@ def _note_unknown_ends(count: int, listener: Listener) -> None:
     if count:
         what = "the results do not say whether the answer was cut off; they count as complete"
         listener(Note(f"note: for {pluralise(count, 'sample')}, {what}"))
+
+
+def _warn_of_inferred(count: int, listener: Listener) -> None:
+    if count:
+        what = f"an earlier version stored {pluralise(count, 'episode')} of an agent program without the requests"
+        why = "the conversation may be incomplete, and differ from what the model saw; run it again with --fresh"
+        listener(Note(f"warning: {what}, so {why}"))
 
 
 def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) -> Iterator[Row]:

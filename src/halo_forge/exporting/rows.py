@@ -9,15 +9,14 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from halo_forge.answers.code_blocks import code_block
 from halo_forge.exporting.samples import SelectedSample
 from halo_forge.models.base import SamplingSettings
-from halo_forge.raft.episodes import episode_messages
+from halo_forge.raft.episodes import episode_conversations
 from halo_forge.raft.examples import split_thinking
-from halo_forge.solvers.conversation import tools_of
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.types import JSONObject, Problem, SampleForm
 
@@ -46,30 +45,41 @@ ToRows = Callable[[Sequence[SelectedSample], Counter[str]], Iterator[Row]]
 """Makes the rows of one problem's selected answers, and counts the answers that it leaves out."""
 
 
-def of_samples(form: str, *, has_repairs: bool, has_tools: bool) -> ToRows:
+def of_samples(form: str, *, has_context: bool, has_tools: bool) -> ToRows:
     """The function for a format of samples.
 
-    All rows of a file have the same columns, so it has to be known whether any of them has a failed try, or tools.
+    All rows of a file have the same columns, so it has to be known whether any of them has tools, or
+    replies that are only context.
     """
-    sft = partial(_sft, has_repairs=has_repairs, has_tools=has_tools)
+    sft = partial(_sft, has_context=has_context, has_tools=has_tools)
     formats: dict[str, ToRows] = {"sft": sft, "pairs": _pairs, "kto": _kto}
     return formats[form]
 
 
 def _sft(
-    answers: Sequence[SelectedSample], _dropped: Counter[str], *, has_repairs: bool, has_tools: bool
+    answers: Sequence[SelectedSample], _dropped: Counter[str], *, has_context: bool, has_tools: bool
 ) -> Iterator[Row]:
     for answer in answers:
-        episode = answer.sample.episode
-        prompt, completion = (_prompt(answer), _completion(answer)) if episode is None else episode_messages(episode)
-        columns: JSONObject = {"messages": [*prompt, *completion]}
-        if has_repairs:
-            # A failed try must not be learned. Other trainers read `weight`; TRL reads the two further columns.
-            context = [one | {"weight": 0} if one["role"] == "assistant" else one for one in prompt]
-            columns = {"messages": [*context, *completion], "prompt": prompt, "completion": completion}
-        if has_tools:
-            columns["tools"] = [] if episode is None else tools_of(episode)
-        yield _row(columns, answer)
+        for number, (prompt, completion, tools) in enumerate(_conversations(answer)):
+            columns: JSONObject = {"messages": [*prompt, *completion]}
+            if has_context:
+                # A failed try, or an agent program's example, must not be learned. Other trainers read `weight`; TRL
+                # reads the two further columns.
+                context = [one | {"weight": 0} if one["role"] == "assistant" else one for one in prompt]
+                columns = {"messages": [*context, *completion], "prompt": prompt, "completion": completion}
+            if has_tools:
+                columns["tools"] = tools
+            row = _row(columns, answer)
+            yield replace(row, kinds=()) if number else row  # an episode counts once
+
+
+def _conversations(answer: SelectedSample) -> Iterator[tuple[list[JSONObject], list[JSONObject], list[JSONObject]]]:
+    """For each row of a sample: the messages before the first reply to learn, the other messages, and the tools."""
+    if answer.sample.episode is None:
+        yield _prompt(answer), _completion(answer), []
+        return
+    for one in episode_conversations(answer.sample.episode):
+        yield one.messages[: one.answers[0]], one.messages[one.answers[0] :], list(one.tools)
 
 
 def _pairs(answers: Sequence[SelectedSample], dropped: Counter[str]) -> Iterator[Row]:

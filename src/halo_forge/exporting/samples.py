@@ -16,9 +16,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Self
 
-from halo_forge.episode import AgentFormat, Ending
+from halo_forge.episode import AgentFormat, Ending, Episode
 from halo_forge.errors import Cancelled, ResultFileError, StoreError, quote_path
 from halo_forge.exporting.sources import Source
+from halo_forge.raft.episodes import episode_conversations
 from halo_forge.raft.examples import split_thinking
 from halo_forge.raft.select import DuplicateFilter, TrainingCandidate, normalised_program, random_key
 from halo_forge.results.raft_run import Dropped
@@ -60,11 +61,15 @@ class SampleIndex:
     Attributes:
         unknown_ends: the number of samples without a finish reason, as in a file that was only scored.
         has_tools: whether an episode among them has tool calls.
+        has_context: whether an accepted episode among them has replies that are not to be learned.
+        inferred: the number of accepted episodes that lack their requests.
     """
 
     def __init__(self, path: Path, seed: int) -> None:
         self.unknown_ends = 0
         self.has_tools = False
+        self.has_context = False
+        self.inferred = 0
         self._path = path
         self._seed = seed
         self._system_prompts: list[str | None] = []  # by result
@@ -107,6 +112,9 @@ class SampleIndex:
                 self.unknown_ends += 1
             if sample.episode is not None and sample.episode.format is AgentFormat.TOOLS:
                 self.has_tools = True
+            if sample.episode is not None and judged.verdict.passed:
+                self.inferred += sample.episode.lacks_requests
+                self.has_context = self.has_context or _has_context(sample.episode)
             candidate = TrainingCandidate(sample, judged.verdict, cycle=number + 1, of_base=False)
             rank = random_key(candidate, self._seed)
             data = pickle.dumps(candidate)
@@ -156,6 +164,11 @@ class SampleIndex:
         return tuple(Turn(before.text, after.feedback or "", before.finish_reason) for before, after in pairs)
 
 
+def _has_context(episode: Episode) -> bool:
+    earlier = (message for one in episode_conversations(episode) for message in one.messages[: one.answers[0]])
+    return any(message["role"] == "assistant" for message in earlier)
+
+
 def _unusable(candidate: TrainingCandidate, attempt: int, form: str) -> str | None:
     """Why a format cannot use a sample, whatever the other samples are; ``None`` if it can."""
     sample = candidate.sample
@@ -167,7 +180,8 @@ def _unusable(candidate: TrainingCandidate, attempt: int, form: str) -> str | No
     if sample.episode is not None:
         if form != "sft":  # DPO and KTO would put the output of its commands into the loss
             return "an episode, which only the format sft takes"
-        return None if sample.episode.ending is Ending.FINISHED else Dropped.CUT_OFF
+        is_whole = sample.episode.ending is Ending.FINISHED and episode_conversations(sample.episode)
+        return None if is_whole else Dropped.CUT_OFF
     if sample.form is SampleForm.PATCH:
         return "a patch without the conversation that led to it"
     if sample.finish_reason not in (FinishReason.STOP, FinishReason.UNKNOWN):

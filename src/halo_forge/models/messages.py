@@ -22,8 +22,8 @@ _SURROGATE = re.compile("[\ud800-\udfff]")
 
 
 def encodable(value: Any) -> Any:
-    """A JSON value without lone surrogates, which JSON allows, and no request or shell takes."""
-    return json.loads(_SURROGATE.sub("\ufffd", json.dumps(value, ensure_ascii=False)))
+    """A JSON value without lone surrogates, which no request or shell takes. NaN and infinity become texts."""
+    return json.loads(_SURROGATE.sub("\ufffd", json.dumps(value, ensure_ascii=False)), parse_constant=str)
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from halo_forge.episode import Ending, SideStepKind
+from halo_forge.episode import Ending, Episode, SideStepKind
 from halo_forge.errors import pluralise
 from halo_forge.result import Result
 
@@ -25,6 +25,13 @@ ASIDE_TITLES = {SideStepKind.SIDE: "side conversation", SideStepKind.SUMMARY: "s
 def is_agent(result: Result) -> bool:
     """Whether the model worked as an agent, even if no episode has a verdict yet."""
     return result.agent is not None or result.setting("sampling", "agent") is not None
+
+
+def episode_warnings(episode: Episode) -> tuple[str, ...]:
+    """Why an episode may lack something that its agent program has sent."""
+    if episode.lacks_requests:
+        return ("an earlier version stored this episode, so the program's messages may be incomplete",)
+    return episode.warnings
 
 
 def effort_lines(result: Result) -> Iterator[str]:

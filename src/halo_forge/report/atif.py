@@ -43,10 +43,10 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
     sample, verdict, episode, cost = judged.sample, judged.verdict, judged.sample.episode, result.cost
     assert episode is not None
     prices = None if cost is None else cost.prices
-    steps: list[JSONObject] = [
-        {"source": "system", "message": episode.system},
-        {"source": "user", "message": episode.task},
-    ]
+    steps: list[JSONObject] = [{"source": "system", "message": episode.system}]
+    first = next((step for step in episode.steps if step.aside is None), None)
+    if first is None or first.request is None or first.told is None:  # otherwise a program has reworded the task
+        steps.append({"source": "user", "message": episode.task})
     for number, step in enumerate(episode.steps, 1):
         mark = {} if step.aside is None else {"extra": {"aside": step.aside}}
         if step.told is not None:

@@ -9,7 +9,7 @@ from rich.text import Text
 
 from halo_forge.episode import Call, EpisodeProgress, Step
 from halo_forge.errors import pluralise
-from halo_forge.report.agent_text import ASIDE_TITLES
+from halo_forge.report.agent_text import ASIDE_TITLES, episode_warnings
 from halo_forge.report.escaping import printable
 from halo_forge.report.fact_text import FACT_WORDS
 from halo_forge.report.numbers import format_count
@@ -114,7 +114,9 @@ class ProblemView:
 
     def _sample(self, sample: Sample) -> Iterator[Text]:
         if sample.episode is not None:
-            yield from self._steps(sample.episode.steps, "no output is stored")
+            yield from self._steps(sample.episode.for_readers().steps, "no output is stored")
+            if warnings := episode_warnings(sample.episode):
+                yield from self._section("warnings", "\n".join(warnings))
             if sample.episode.last_words is not None:
                 yield from self._section("the agent program's last words", sample.episode.last_words)
             yield from self._section("changes", sample.text or "(none)")
@@ -133,7 +135,8 @@ class ProblemView:
             facts += ["cut at the token limit"] if step.is_cut else []
             yield Text.assemble((f"\nstep {number}", "bold"), (f"  {', '.join(facts)}", "dim"))
             if step.told:
-                yield _indented(f"the program's message: {self._shortened(step.told)}", "dim")
+                yield _indented("the program's message:", "dim")
+                yield _indented("\n".join(f"│ {line}" for line in self._shortened(step.told).split("\n")), "dim")
             if step.reasoning:
                 yield _indented(f"thinking: {self._shortened(step.reasoning)}", "dim italic")
             if step.text.strip():

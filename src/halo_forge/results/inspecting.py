@@ -119,7 +119,9 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     prompt = problems[problem_id].prompt if problem_id in problems else None
     if result.setting("sampling", "agent") is not None:  # an agent gets another prompt, which only a sample has
         samples = [*(one.sample for one in first), *waiting]
-        prompt = next((sample.episode.task for sample in samples if sample.episode is not None), None)
+        episodes = (sample.episode for sample in samples if sample.episode is not None)
+        has_program = result.setting("sampling", "agent", "program") is not None
+        prompt = next((one.task for one in episodes if not one.lacks_requests), prompt if has_program else None)
     return ProblemSamples(problem_id, prompt, judged, waiting, playing)
 
 

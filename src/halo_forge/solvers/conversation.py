@@ -8,19 +8,29 @@ from dataclasses import replace
 
 from halo_forge.episode import TOOL_DESCRIPTION, TOOL_NAME, TOOL_PARAMETERS, AgentFormat, Episode, Step
 from halo_forge.models.messages import Message, Tool, ToolCall
+from halo_forge.solvers.stored_requests import rebuilt_requests
 from halo_forge.types import JSONObject
 
 BASH = Tool(TOOL_NAME, TOOL_DESCRIPTION, TOOL_PARAMETERS)
 """The only tool of halo-forge's own loop."""
-_NO_TEXT = "(no answer)"  # servers reject an empty message
+NO_ANSWER = "(no answer)"  # servers reject an empty message
 
 
 def conversation(episode: Episode, *, with_echo: bool = False) -> tuple[Message, ...]:
     """The messages of an episode's main conversation. A broken call is never among them as a call, and ids are unique.
 
+    With stored requests, they are the last request of the main conversation, and its step.
+
     Args:
         with_echo: whether the messages have what the server wants back, which is of no use to other readers.
     """
+    if episode.has_requests:
+        pairs = zip(episode.steps, rebuilt_requests(episode.steps), strict=True)
+        main = [(step, sent) for step, sent in pairs if step.aside is None and step.format_error is None]
+        if not main:
+            return ()
+        last, sent = main[-1]
+        return (*map(message_without_echo, sent.messages), *_messages_of(without_echo(last), episode.format))
     messages = [Message("system", episode.system), Message("user", episode.task)]
     for step in _with_unique_ids(step for step in episode.steps if step.aside is None):
         if step.told is not None:
@@ -42,6 +52,11 @@ def without_echo(step: Step) -> Step:
     return replace(step, echo=None, calls=tuple(replace(call, echo=None) for call in step.calls))
 
 
+def message_without_echo(message: Message) -> Message:
+    """The message without what only its server needs."""
+    return replace(message, echo=None, tool_calls=tuple(replace(call, echo=None) for call in message.tool_calls))
+
+
 def _with_unique_ids(steps: Iterable[Step]) -> Iterator[Step]:
     """Some models write the ids of their calls themselves, and repeat them. Servers then refuse the conversation."""
     used: set[str] = set()
@@ -61,7 +76,7 @@ def _messages_of(step: Step, form: AgentFormat) -> Iterator[Message]:
     answered = [call for call in step.calls if call.output is not None]
     if step.format_error is not None:
         if not step.is_dropped:
-            yield Message("assistant", step.text if step.text.strip() else _NO_TEXT, echo=step.echo)
+            yield Message("assistant", step.text if step.text.strip() else NO_ANSWER, echo=step.echo)
         yield Message("user", step.format_error)
     elif form is AgentFormat.TEXT:
         yield Message("assistant", step.text)

@@ -7,19 +7,24 @@ import json
 import socket
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import closing
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import Any
 
 import anthropic
 import openai
+import pydantic
 import pytest
+from openai.types.responses import ResponseStreamEvent
 
 from halo_forge.models.messages import Message, Reply, Tool, ToolCall
-from halo_forge.models.wire.served import APIS
-from halo_forge.models.wire.served.base import ContextFull, Fault, Incoming
-from halo_forge.solvers.program import bridge
+from halo_forge.models.wire.served import APIS, reading
+from halo_forge.models.wire.served.base import ContextFull, Incoming
+from halo_forge.models.wire.served.reading import Fault
+from halo_forge.solvers.program import bridge, in_flight
 from halo_forge.solvers.program.bridge import Bridge, Outcome
+from halo_forge.solvers.program.in_flight import InFlight
 from halo_forge.types import FinishReason
 
 SCHEMA = {"type": "object", "properties": {"path": {"type": "string"}}}
@@ -45,6 +50,7 @@ class Served:
     ready: threading.Event = field(default_factory=threading.Event)
     port: int = 0
     token: str = ""
+    faults: list[Fault] = field(default_factory=list)
 
     def answer(self, incoming: Incoming) -> Outcome:
         self.asked.append(incoming)
@@ -64,15 +70,21 @@ class Served:
             return response.status, json.loads(response.read())
 
 
-@pytest.fixture
-def served() -> Iterator[Served]:
+@contextmanager
+def bridged(run: InFlight) -> Iterator[Served]:
     model = Served()
     model.ready.set()
     listener = socket.create_server(("127.0.0.1", 0))
-    with closing(Bridge(listener, model.answer)) as running:
+    with closing(Bridge(listener, model.answer, run, model.faults.append)) as running:
         model.port, model.token = listener.getsockname()[1], running.token
         yield model
         model.ready.set()
+
+
+@pytest.fixture
+def served() -> Iterator[Served]:
+    with bridged(InFlight()) as model:
+        yield model
 
 
 @pytest.fixture(params=["quick", "slow"])
@@ -202,6 +214,7 @@ def test_images_and_half_an_emoji_do_not_end_an_episode(served: Served) -> None:
 
 
 NESTED = json.loads('{"a":' * 100 + "1" + "}" * 100)
+MANY = [{}] * (reading.MAX_VALUES // 2)  # an empty object counts twice
 
 
 @pytest.mark.parametrize(
@@ -213,11 +226,12 @@ NESTED = json.loads('{"a":' * 100 + "1" + "}" * 100)
         ("/v1/messages", b"", {"Content_Length": str(bridge.MAX_BODY_BYTES + 1)}, 413),
         ("/v1/messages", b"", {"Content_Length": "-1"}, 411),
         ("/v1/messages", b"", {"Content_Encoding": "gzip"}, 415),
+        ("/v1/messages", {"messages": QUESTION, "metadata": MANY}, {}, 413),
+        ("/v1/responses", {"input": [{"type": "function_call", "arguments": json.dumps(MANY[::2])}] * 3}, {}, 413),
         ("/v1/messages", b"\xff{", {}, 400),
         ("/v1/messages", b"[" * 50_000, {}, 400),
         ("/v1/messages", {"messages": []}, {}, 400),
         ("/v1/messages", {"messages": QUESTION, "tools": [{"name": "a", "input_schema": NESTED}]}, {}, 400),
-        ("/v1/chat/completions", {"messages": [{"role": "root", "content": ""}]}, {}, 400),
         ("/v1/chat/completions", {"messages": [{"role": "user", "content": 5}]}, {}, 400),
         ("/v1/responses", {"input": "a", "previous_response_id": "b"}, {}, 400),
     ],
@@ -253,3 +267,103 @@ def test_a_repeated_request_gets_the_outcome_of_the_one_that_was_given_up(served
     assert len(served.asked) == 1
     served.post("/v1/messages", {"messages": QUESTION})
     assert len(served.asked) == 2
+
+
+@pytest.mark.parametrize("outcome", [REPLY, ContextFull(900, 800)])
+def test_the_events_of_a_response_are_valid_for_a_strict_client(outcome: Reply | Fault) -> None:
+    lines = APIS["/responses"]().last_events(outcome).decode().splitlines()
+    events = [json.loads(line.removeprefix("data: ")) for line in lines if line.startswith("data: ")]
+    for event in events:
+        pydantic.TypeAdapter(ResponseStreamEvent).validate_python(event)
+    assert events[-2].get("code") == (None if outcome is REPLY else "context_length_exceeded")
+
+
+def read(path: str, **body: object) -> Incoming:
+    turns = {"input" if path == "/responses" else "messages": QUESTION}
+    return APIS[path]().read(json.dumps(turns | body).encode())
+
+
+@pytest.mark.parametrize(
+    ("path", "body", "named"),
+    [
+        ("/responses", {"input": [*QUESTION, {"type": "hint", "content": {"a": 1}}]}, "the item 'hint'"),
+        ("/responses", {"tools": [{"type": "local_shell"}]}, "the tool 'local_shell'"),
+        ("/responses", {"conversation": "conv_1"}, "the field 'conversation'"),
+        ("/responses", {"tool_choice": {"type": "allowed_tools"}}, "the tool choice 'allowed_tools'"),
+        ("/responses", {"text": {"format": {"type": "grammar"}}}, "the format 'grammar'"),
+        ("/messages", {"tools": [{"type": "bash_20250124", "name": "bash"}]}, "the tool 'bash_20250124'"),
+        ("/messages", {"messages": [{"role": "user", "content": [{"type": "hint"}]}]}, "the part 'hint'"),
+        ("/messages", {"tools": [{"name": "a", "input_schema": {}, "manual": "b"}]}, "the field 'manual'"),
+        ("/chat/completions", {"functions": [{"name": "a"}]}, "the field 'functions'"),
+        ("/chat/completions", {"tools": [{"type": "custom", "custom": {}}]}, "the tool 'custom'"),
+        ("/chat/completions", {"messages": [{"role": "root", "content": "a"}]}, "the role 'root'"),
+        ("/chat/completions", {"n": 2, "temperature": 1, "audio": None}, "the field 'n'"),
+    ],
+)
+def test_what_the_model_does_not_get_is_named(path: str, body: dict[str, object], named: str) -> None:
+    assert list(map(str, read(path, **body).unknown)) == [named]
+
+
+AGENT_MESSAGE = {"type": "agent_message", "content": [{"type": "encrypted_content", "encrypted_content": "Count."}]}
+
+
+@pytest.mark.parametrize(
+    ("path", "body", "told"),
+    [
+        ("/responses", {"input": [AGENT_MESSAGE]}, "Count."),
+        ("/responses", {"text": {"format": {"type": "json_schema", "schema": SCHEMA}}}, json.dumps(SCHEMA)),
+        ("/messages", {"messages": [{"role": "user", "content": [{"type": "new", "text": "Count."}]}]}, "Count."),
+        ("/messages", {"output_config": {"format": {"type": "json_schema", "schema": SCHEMA}}}, json.dumps(SCHEMA)),
+        ("/messages", {"tools": [{"name": "a"}], "tool_choice": {"type": "tool", "name": "a"}}, "call of the tool a."),
+        ("/chat/completions", {"response_format": {"type": "json_object"}}, "Reply with a JSON object only."),
+        ("/chat/completions", {"tools": [READ.as_dict()], "tool_choice": "required"}, "a call of a tool."),
+    ],
+)
+def test_what_no_engine_takes_is_passed_on_as_text(path: str, body: dict[str, object], told: str) -> None:
+    incoming = read(path, **body)
+    assert (incoming.messages[-1].content.endswith(told), incoming.unknown) == (True, ())
+
+
+def test_tools_in_an_item_are_offered() -> None:
+    item = {"type": "additional_tools", "role": "developer", "tools": [{"type": "function", "name": "read"}]}
+    incoming = read("/responses", input=[item, *QUESTION])
+    assert ([tool.name for tool in incoming.tools], len(incoming.messages)) == (["read"], 1)
+
+
+def test_the_manual_lists_all_that_is_left_out_without_a_word() -> None:
+    manual = (Path(__file__).parents[3] / "docs/reference/agent-programs.md").read_text()
+    names = [*" ".join(reading.IGNORED_FIELDS.values()).split(), *reading.HOSTED_TOOLS, *reading.MEDIA]
+    assert [name for name in names if f"`{name}`" not in manual] == []
+
+
+def test_numbers_that_json_can_not_have_become_texts() -> None:
+    body = b'{"input": "a", "tools": [{"type": "function", "parameters": {"a": 1e999, "b": NaN}}]}'
+    assert APIS["/responses"]().read(body).tools[0].parameters == {"a": "1e999", "b": "NaN"}
+
+
+def test_commas_and_brackets_in_a_text_are_no_values() -> None:
+    text = '\\", {[' * reading.MAX_VALUES + "\\"
+    assert read("/responses", input=text, user="a").values == 3
+
+
+def test_long_headers_are_refused(served: Served) -> None:
+    with closing(served.send("/v1/messages", b"", a="a" * 33_000, b="b" * 33_000)) as connection:
+        assert connection.getresponse().status == 431
+
+
+def test_large_requests_share_a_limit_and_keep_no_other_episode_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, size in (("OWN_BYTES", 1000), ("EPISODE_BYTES", 6000), ("SHARED_BYTES", 5000)):
+        monkeypatch.setattr(in_flight, name, size)
+    run, large = InFlight(), {"input": "a" * 4000}
+    with ExitStack() as stack:
+        first, second = (stack.enter_context(bridged(run)) for _ in range(2))
+        first.ready.clear()
+        waiting = stack.enter_context(closing(first.send("/v1/responses", large)))
+        first.arrived.acquire()
+        refusals = [one.post("/v1/responses", large) for one in (first, second)]
+        assert [status for status, _ in refusals] == [429, 429]
+        assert ("of an episode" in str(first.faults[0]), "of all episodes" in str(second.faults[0])) == (True, True)
+        assert second.post("/v1/responses", {"input": "a"})[0] == 200
+        first.ready.set()
+        waiting.getresponse().read()
+        assert second.post("/v1/responses", large)[0] == 200

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 
 import pytest
@@ -10,10 +11,12 @@ from halo_forge.episode import Ending, SideStepKind
 from halo_forge.errors import JudgeError
 from halo_forge.models.messages import Message, Prompt, Reply, Tool, ToolCall
 from halo_forge.models.wire.served.base import ContextFull, Incoming
+from halo_forge.models.wire.served.reading import Fault
 from halo_forge.solvers.conversation import conversation
 from halo_forge.solvers.program.controller import EpisodeController, Rules
 from halo_forge.solvers.program.definition import ProgramSettings
-from halo_forge.types import Execution, FinishReason, KilledBy
+from halo_forge.solvers.program.turns import TurnRules
+from halo_forge.types import Execution, FinishReason, JSONObject, KilledBy
 
 RULES = Rules(ProgramSettings("run", shell_tool="sh", shell_argument="line"), max_requests=9, context=1000)
 TOOLS = (Tool("sh", "", {}), Tool("delegate", "", {}))
@@ -32,7 +35,7 @@ class Game:
     def __init__(self, *replies: Reply, rules: Rules = RULES) -> None:
         self.asked: list[tuple[Prompt, bool]] = []
         self._replies = iter(replies)
-        self.controller = EpisodeController(rules, self._ask)
+        self.controller = EpisodeController(rules, self._ask, "Fix it.")
 
     def _ask(self, prompt: Prompt, _number: int, is_main: bool) -> Reply:
         self.asked.append((prompt, is_main))
@@ -170,6 +173,100 @@ def test_a_server_gets_its_signatures_back_but_no_thinking_that_the_program_drop
 
 def test_messages_of_the_user_are_joined_only_for_a_template_that_needs_it() -> None:
     for alternates, count in ((False, 3), (True, 2)):
-        game = Game(DONE, rules=replace(RULES, alternates=alternates))
+        game = Game(DONE, rules=replace(RULES, turns=TurnRules(alternates)))
         game.turn((*START, Message("user", "Now.")))
         assert len(game.asked[0][0].messages) == count
+
+
+def test_the_steps_after_a_cut_first_reply_are_the_main_conversation() -> None:
+    game = Game(replace(LISTS, finish_reason=FinishReason.LENGTH), LISTS, DONE)
+    game.turn(START)
+    game.turn(game.turn((START[0], Message("user", "You were cut off. Repair it."))))
+    assert (game.asides, game.controller.ending(EXITED)) == ([None] * 3, Ending.FINISHED)
+
+
+def test_a_subagent_with_the_same_tools_and_the_whole_task_is_a_side_conversation() -> None:
+    subtask = "Fix it. Start with the tests."
+    game = Game(replace(LISTS, tool_calls=(ToolCall("", "delegate", {"task": subtask}),)), LISTS, DONE)
+    main = game.turn(START)
+    game.turn(main)
+    game.turn((START[0], Message("user", subtask)))
+    assert game.asides == [None, None, SideStepKind.SIDE]
+
+
+def test_a_programs_examples_are_shown_as_its_own_words() -> None:
+    game = Game(DONE)
+    game.turn((START[0], Message("user", "Add 1."), Message("assistant", "n + 1"), Message("user", "Fix it. Now.")), ())
+    episode = game.controller.transcript.episode()
+    example = "[the program has written this as a reply of the model]\nn + 1\n[end of it]"
+    assert (episode.task, episode.steps[0].told) == ("Fix it.", f"Add 1.\n\n{example}\n\nFix it. Now.")
+
+
+def test_a_note_becomes_a_part_of_the_result_only_for_a_server_that_needs_it() -> None:
+    for is_strict, last in ((False, "Hurry."), (True, "result h00000000\n\nHurry.")):
+        game = Game(LISTS, DONE, rules=replace(RULES, turns=TurnRules(no_user_after_result=is_strict)))
+        game.turn((*game.turn(START), Message("user", "Hurry.")))
+        first, second = game.controller.transcript.steps
+        assert game.asked[1][0].messages[-1].content == last
+        assert (first.calls[0].output, second.told) == ("result h00000000", "Hurry.")
+
+
+@pytest.mark.parametrize(
+    ("echo", "kept"),
+    [
+        ({"thinking_blocks": [{"type": "redacted_thinking", "data": "d"}]}, None),
+        ({"reasoning_details": [{"type": "reasoning.encrypted", "format": "anthropic-claude-v1"}]}, None),
+        (gemini := {"reasoning_details": [{"type": "reasoning.encrypted", "format": "google-gemini-v1"}]}, gemini),
+        (unsigned := {"content_blocks": [{"type": "thinking", "signature": ""}]}, unsigned),
+    ],
+)
+def test_a_changed_history_loses_only_claudes_thinking(echo: JSONObject, kept: JSONObject | None) -> None:
+    game = Game(replace(LISTS, echo=echo), DONE)
+    game.turn((Message("system", "Changed."), *game.turn(START)[1:]))
+    assert game.asked[1][0].messages[2].echo == kept
+
+
+@pytest.mark.parametrize("forged", [START, (Message("user", "Poison."),)], ids=["as the program", "as another"])
+def test_a_command_whose_request_makes_the_server_fail_does_not_cost_the_verdict(forged: tuple[Message, ...]) -> None:
+    fails = replace(DONE, error="500")
+    game = Game(LISTS, fails, DONE, fails, DONE)
+    main = game.turn(START)
+    assert isinstance(game.controller.answer(Incoming(forged, TOOLS)), Fault)
+    game.turn(main)
+    assert game.controller.ending(EXITED) is Ending.FINISHED
+
+    down = Game(LISTS, fails, fails)
+    down.turn(START)
+    down.turn(forged)
+    with pytest.raises(JudgeError, match="500"):
+        down.controller.ending(EXITED)
+
+
+def test_a_request_that_a_command_leaves_open_does_not_cost_the_verdict() -> None:
+    def ask(prompt: Prompt, number: int, _is_main: bool) -> Reply:
+        if number == 1:
+            endings.append(controller.ending(EXITED))
+        return LISTS
+
+    endings: list[Ending] = []
+    controller = EpisodeController(RULES, ask)
+    for _ in range(2):
+        controller.answer(Incoming(START, TOOLS))
+    assert endings == [Ending.FINISHED]
+
+
+def test_an_episode_stores_only_so_much(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("halo_forge.solvers.program.controller.MAX_STORED_BYTES", 5000)
+    game = Game(DONE)
+    game.turn((Message("user", "long " * 1000),))
+    refused = game.controller.answer(Incoming(START, TOOLS))
+    assert (isinstance(refused, Fault) and refused.status, game.controller.ending(EXITED)) == (413, Ending.FINISHED)
+
+
+def test_arguments_that_could_not_be_stored_do_not_cost_the_verdict() -> None:
+    deep = json.loads('{"a":' * 500 + "1" + "}" * 500)
+    calls = (ToolCall("", "sh", deep), ToolCall("", "sh", {"n": float("inf")}))
+    game = Game(*(replace(LISTS, tool_calls=(call,)) for call in calls))
+    game.turn(START)
+    first, second = game.controller.transcript.steps
+    assert ("nested" in str(first.format_error), second.calls[0].arguments) == (True, {"n": "Infinity"})

@@ -34,7 +34,7 @@ def on_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def test_each_shipped_program_says_how_to_install_it_and_is_in_the_help(on_path: Path) -> None:
-    assert len(shipped_programs()) == 6
+    assert len(shipped_programs()) == 7
     os.environ["PATH"] = str(on_path)
     for name in shipped_programs():
         assert name in AgentOptions.__annotations__["agent_program"]

@@ -27,7 +27,8 @@ from support.serving import Act, Body, answer, serving
 
 def test_engines_know_nothing_of_agents() -> None:
     files = Path(models.__file__).parent.rglob("*.py")
-    assert [file.name for file in files if re.search("agent|episode", file.read_text(), re.IGNORECASE)] == []
+    knows = re.compile('agent(?!_message")|episode', re.IGNORECASE)  # "agent_message" is a type of OpenAI's API
+    assert [file.name for file in files if knows.search(file.read_text())] == []
 
 
 def test_an_agents_identity_is_stored_as_it_was_released() -> None:

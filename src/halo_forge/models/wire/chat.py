@@ -45,6 +45,35 @@ def _with_own_echo(message: Message) -> Message:
     return replace(message, echo=echo)
 
 
+def thinking_in(echo: JSONObject | None) -> str:
+    """The readable thinking that an echo has, whichever API it is for."""
+    echo = echo or {}
+    if plain := next((echo[name] for name in _TEXTS if echo.get(name)), None):
+        return str(plain)
+    blocks = [*echo.get(BLOCKS, ()), *(block for name in _LISTS for block in echo.get(name, ()))]
+    return "".join(str(block.get(_TEXT_KEYS.get(str(block.get("type")))) or "") for block in blocks)
+
+
+def without_signed_thinking(echo: JSONObject) -> JSONObject:
+    """An echo without Claude's thinking, whose signature covers all that came before it. Gemini's has to stay."""
+    return {
+        name: [block for block in value if not _is_signed(block)] if name in (BLOCKS, *_LISTS) else value
+        for name, value in echo.items()
+        if name not in (BLOCKS, *_LISTS) or not all(map(_is_signed, value))
+    }
+
+
+def _is_signed(block: JSONObject) -> bool:
+    if (form := block.get("format")) not in (None, "unknown"):  # OpenRouter names the provider
+        return str(form).startswith("anthropic")
+    return bool(block.get("signature")) or block.get("type") == "redacted_thinking"
+
+
+def without_text(echo: JSONObject) -> JSONObject:
+    """An echo without the fields that would be sent in place of its message's text."""
+    return {name: value for name, value in echo.items() if name not in (BLOCKS, ITEMS, "content")}
+
+
 @dataclass(slots=True)
 class EchoReader:
     """Collects what a server wants back from a message, or from the deltas of a streamed one."""

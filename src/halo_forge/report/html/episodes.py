@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from halo_forge.comparison import Row
 from halo_forge.episode import AgentFormat, Call, Ending, Step
-from halo_forge.report.agent_text import ASIDE_TITLES, ENDING_MEANINGS
+from halo_forge.report.agent_text import ASIDE_TITLES, ENDING_MEANINGS, episode_warnings
 from halo_forge.report.caveat_text import ending_of
 from halo_forge.report.comparison_text import UNKNOWN, Cell
 from halo_forge.report.fact_text import FACT_WORDS
@@ -107,8 +107,10 @@ def episode_fields(sample: Sample, outline: EpisodeOutline | None) -> JSONObject
     """A sample's whole episode as the page's script reads it."""
     if (episode := sample.episode) is None or outline is None:
         return None
+    episode, warnings = episode.for_readers(), episode_warnings(episode)
     return {
         **outline_fields(outline),
+        **({} if episode.tools is None else {"hasProgram": True, "warnings": warnings}),
         "system": episode.system,
         "task": episode.task,
         "steps": [_step_fields(step, episode.format) for step in episode.steps],

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import logging
 import threading
+from collections.abc import Sequence
 from dataclasses import replace
 
 from halo_forge.episode import AgentFormat, Episode, Step
 from halo_forge.errors import Cancelled, ModelError, NoToolCalls, quote
 from halo_forge.models.base import Engine, Sampler, capabilities
-from halo_forge.models.messages import Message, Prompt, Reply, Request
+from halo_forge.models.messages import Message, Prompt, Reply, Request, Tool
 from halo_forge.solvers.conversation import BASH, conversation
 from halo_forge.solvers.episodes.recording import plain_step, tool_calls_of
 from halo_forge.types import SamplingOverrides
@@ -44,18 +45,19 @@ def tool_advice(engine: Engine, *, has_text_format: bool = True) -> str:
     return f"{advice}, or {to_text}" if has_text_format else advice
 
 
-def check_tool_calls(engine: Engine, cancel: threading.Event) -> None:
-    """Raise `ModelError` unless the engine makes a tool call and accepts its result. For an agent program."""
+def check_tool_calls(engine: Engine, cancel: threading.Event) -> tuple[Message, ...]:
+    """Raise `ModelError` unless the engine makes a tool call and accepts its result. Returns that conversation."""
     question, first = first_tool_call(engine, tool_advice(engine, has_text_format=False), cancel)
     reply = next_reply(engine, AgentFormat.TOOLS, question, [first], cancel)
     accepted(reply, engine, "a tool call and its result", "fix its server or its chat template")
+    return conversation(Episode(AgentFormat.TOOLS, "", question, (first,)), with_echo=True)[1:]
 
 
-def needs_alternating_turns(engine: Engine, cancel: threading.Event) -> bool:
-    """Whether the engine refuses two messages of the user in a row."""
-    messages = (Message("user", "This is a test."), Message("user", "Reply with OK."))
-    prompt = Prompt("a test of turns", messages, sampling=SamplingOverrides(max_tokens=16), in_conversation=True)
-    return _ask(engine, prompt, cancel).refusal is not None
+def short_reply(engine: Engine, messages: Sequence[Message], tools: Sequence[Tool], cancel: threading.Event) -> Reply:
+    """The start of a reply, to find out whether the engine takes such a request."""
+    few = SamplingOverrides(max_tokens=16)
+    prompt = Prompt("a test of a request", tuple(messages), tools=tuple(tools), sampling=few, in_conversation=True)
+    return _ask(engine, prompt, cancel)
 
 
 def first_tool_call(engine: Engine, advice: str, cancel: threading.Event) -> tuple[str, Step]:

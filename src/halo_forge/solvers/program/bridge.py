@@ -22,12 +22,15 @@ from concurrent.futures import Future, wait
 from contextlib import suppress
 from dataclasses import dataclass, field
 from http import HTTPStatus
-from http.server import BaseHTTPRequestHandler
 
+from halo_forge._util.http_head import LimitedHandler
+from halo_forge._util.json_size import BYTES_PER_VALUE
 from halo_forge.models.messages import Reply
 from halo_forge.models.wire.served import APIS
-from halo_forge.models.wire.served.base import MODEL, Fault, Incoming, ServedApi
+from halo_forge.models.wire.served.base import MODEL, Incoming, ServedApi
 from halo_forge.models.wire.served.chat import ChatApi
+from halo_forge.models.wire.served.reading import Fault
+from halo_forge.solvers.program.in_flight import Claim, InFlight
 from halo_forge.types import JSONObject
 
 _log = logging.getLogger(__name__)
@@ -42,6 +45,7 @@ _READ_TIMEOUT_S = 60.0
 _COUNT_TOKENS = "/messages/count_tokens"
 _MODELS = {"object": "list", "data": [{"id": MODEL, "object": "model", "created": 0, "owned_by": MODEL}]}
 _CHUNK_SIZE_BYTES = 64  # of the line with a chunk's size
+_PARSING = threading.Lock()  # a small body may take much memory, and can claim it only when it has been parsed
 
 Outcome = Reply | Fault | None
 """What a request gets. ``None`` means that the episode is over, and that the program is about to be stopped."""
@@ -61,9 +65,19 @@ class Bridge:
 
     Attributes:
         token: the API key that every request has to have.
+        in_flight: is shared by all bridges of a run.
+        on_fault: is told of each request for the model that is refused.
     """
 
-    def __init__(self, listener: socket.socket, answer: Callable[[Incoming], Outcome]) -> None:
+    def __init__(
+        self,
+        listener: socket.socket,
+        answer: Callable[[Incoming], Outcome],
+        in_flight: InFlight,
+        on_fault: Callable[[Fault], None],
+    ) -> None:
+        self.in_flight = in_flight
+        self.on_fault = on_fault
         self.token = secrets.token_hex(24)
         self.closed = threading.Event()
         self._listener = listener
@@ -111,22 +125,33 @@ class Bridge:
                         request.client = None
                 connection.close()
 
-    def submit(self, body: bytes, incoming: Incoming, client: socket.socket) -> _Open:
-        """Ask the model, unless this repeats a request that its client has dropped."""
+    def submit(self, body: bytes, incoming: Incoming, client: socket.socket, claim: Claim) -> _Open:
+        """Ask the model, unless this repeats a request that its client has dropped.
+
+        The `claim` is released when the model has answered, even if the client leaves before that.
+        """
         digest = hashlib.sha256(body).digest()
         with self._lock:
             for request in self._open:
                 if request.digest == digest and (request.client is None or _has_left(request.client)):
                     self._warn_of_repetition()
                     request.client = client
+                    claim.release()
                     return request
             if len(self._open) >= MAX_OPEN_REQUESTS:
                 self._open = [one for one in self._open if one.client is not None or not one.outcome.done()]
             if len(self._open) >= MAX_OPEN_REQUESTS:
                 raise Fault(HTTPStatus.TOO_MANY_REQUESTS, f"{MAX_OPEN_REQUESTS} requests are open already")
             self._open.append(request := _Open(digest, client))
-        _started(lambda: request.outcome.set_result(self._answer(incoming)))
+        _started(self._work_on, request, incoming, claim)
         return request
+
+    def _work_on(self, request: _Open, incoming: Incoming, claim: Claim) -> None:
+        outcome = self._answer(incoming)
+        claim.release()
+        if isinstance(outcome, Fault):
+            self.on_fault(outcome)
+        request.outcome.set_result(outcome)
 
     def _warn_of_repetition(self) -> None:
         if not self._has_warned:
@@ -140,7 +165,7 @@ class Bridge:
                 self._open.remove(request)
 
 
-class _Handler(BaseHTTPRequestHandler):
+class _Handler(LimitedHandler):
     """Answers one request, and closes its connection."""
 
     protocol_version = "HTTP/1.1"
@@ -175,27 +200,44 @@ class _Handler(BaseHTTPRequestHandler):
                 raise Fault(
                     HTTPStatus.NOT_FOUND, f"there is no such path; use {', '.join(f'/v1{one}' for one in APIS)}"
                 )
-            body = self._body()
-            incoming = api.read(body)
-            if self._route == _COUNT_TOKENS:
-                self._send_json(HTTPStatus.OK, {"input_tokens": incoming.size // CHARACTERS_PER_TOKEN})
-            else:
-                self._respond(api, self._bridge.submit(body, incoming, self.connection), incoming.is_streamed)
+            if (submitted := self._take_request(api)) is not None:
+                self._respond(api, *submitted)
         except Fault as fault:
             self._send_json(fault.status, api.whole(fault))
+
+    def _take_request(self, api: ServedApi) -> tuple[_Open, bool] | None:
+        """Read a request, and submit it. Returns it, and whether it is streamed; ``None`` if it is answered already."""
+        claim = Claim(self._bridge.in_flight, self._bridge)
+        try:
+            body = self._body(claim)
+            with _PARSING:
+                incoming = api.read(body)
+            claim.grow_to(BYTES_PER_VALUE * incoming.values)
+            if self._route != _COUNT_TOKENS:
+                return self._bridge.submit(body, incoming, self.connection, claim), incoming.is_streamed
+        except BaseException as error:
+            claim.release()
+            if isinstance(error, Fault):
+                self._bridge.on_fault(error)
+            raise
+        claim.release()
+        self._send_json(HTTPStatus.OK, {"input_tokens": incoming.size // CHARACTERS_PER_TOKEN})
+        return None
 
     def _check_token(self) -> None:
         offered = (self.headers.get("Authorization", "").rpartition(" ")[2], self.headers.get("x-api-key", ""))
         if not any(hmac.compare_digest(one.encode(), self._bridge.token.encode()) for one in offered):
             raise Fault(HTTPStatus.UNAUTHORIZED, "the API key is wrong; use the one in $OPENAI_API_KEY")
 
-    def _body(self) -> bytes:
+    def _body(self, claim: Claim) -> bytes:
         if self.headers.get("Content-Encoding", "identity") != "identity":
             raise Fault(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, "a request must not be compressed")
         if self.headers.get("Transfer-Encoding", "").lower() != "chunked":
-            return self.rfile.read(_size(self.headers.get("Content-Length", ""), 10, MAX_BODY_BYTES))
+            claim.grow_to(size := _size(self.headers.get("Content-Length", ""), 10, MAX_BODY_BYTES))
+            return self.rfile.read(size)
         body = bytearray()
         while size := _size(self._line().partition(";")[0], 16, MAX_BODY_BYTES - len(body)):
+            claim.grow_to(len(body) + size)
             body += self.rfile.read(size)
             self._line()
         self._line()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import secrets
 from dataclasses import replace
 
@@ -15,6 +16,7 @@ from halo_forge.solvers.episodes.workspaces import Workspaces
 from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN
 from halo_forge.solvers.program.controller import EpisodeController, Rules
 from halo_forge.solvers.program.definition import ProgramSettings
+from halo_forge.solvers.program.installation import not_installed
 from halo_forge.solvers.program.launch import VARIABLES, Launcher, shortened
 from halo_forge.solvers.program.relay import VARIABLE
 from halo_forge.types import Execution, FinishReason, JSONObject, Language, Problem
@@ -32,7 +34,7 @@ class _ScriptedModel:
     """Calls the shell tool once, and ends the episode when the result comes back.
 
     Attributes:
-        first: the first request that offers the shell tool, or else the largest one.
+        first: the first request that offers the shell tool, or else one that offers tools, or else the largest one.
     """
 
     def __init__(self, settings: ProgramSettings, rules: Rules) -> None:
@@ -45,10 +47,11 @@ class _ScriptedModel:
 
     def _reply(self, prompt: Prompt, _number: int, _is_main: bool) -> Reply:
         request = Incoming(prompt.messages, prompt.tools)
-        if not self._has_called and (self.first is None or request.size > self.first.size):
+        if not self._has_called and (self.first is None or _rank(request) > _rank(self.first)):
             self.first = request
         self.result = next((message.content for message in prompt.messages if message.role == "tool"), self.result)
-        if self._settings.shell_tool is None or self.result is not None:
+        # Without a shell tool, a request without tools does not end it, because the program may only ask for a title.
+        if (self._settings.shell_tool is None and prompt.tools) or self.result is not None:
             self.controller.end(Ending.FINISHED)
         reply = Reply("", 0, "Done.", finish_reason=FinishReason.STOP)
         shell = next((tool for tool in prompt.tools if tool.name == self._settings.shell_tool), None)
@@ -60,6 +63,10 @@ class _ScriptedModel:
         return replace(reply, text="", tool_calls=(ToolCall("", shell.name, arguments),))
 
 
+def _rank(request: Incoming) -> tuple[bool, int]:
+    return bool(request.tools), request.size
+
+
 def check_program(launcher: Launcher, workspaces: Workspaces, max_tokens: int) -> Incoming:
     """Have the program run one command that writes a file. Without a shell tool, it only has to ask the model.
 
@@ -67,7 +74,7 @@ def check_program(launcher: Launcher, workspaces: Workspaces, max_tokens: int) -
         the program's first request.
 
     Raises:
-        ToolchainError: the program does not work, with its own words.
+        ToolchainError: the program does not work, with its own words; or it sends what the bridge does not know.
     """
     settings = launcher.program.settings
     impatient = structs.replace(settings, max_silence_s=min(settings.max_silence_s, _MAX_SILENCE_S))
@@ -75,9 +82,24 @@ def check_program(launcher: Launcher, workspaces: Workspaces, max_tokens: int) -
     with workspaces.open(_PROBLEM, WORKSPACE, {}, _MAX_SILENCE_S) as shell:
         done = launcher.run(shell.workspace, workspaces.describe(_PROBLEM), max_tokens, model.controller)
         has_written = model.nonce in shell.answer().text
+    program, missing = launcher.program, launcher.installation.missing
+    if unknown := model.controller.unknown:
+        names = json.dumps([*dict.fromkeys([*settings.ignore, *(one.name for one in unknown)])])
+        raise ToolchainError(
+            f"{program.option} sends {', '.join(map(str, unknown))}, which the bridge can't pass on to the model; use "
+            f"another version of the program, or add ignore = {names} to its file if the model can do without"
+        )
     if model.first is not None and (has_written or settings.shell_tool is None):
         return model.first
-    raise ToolchainError(f"{launcher.program.option} does not work in the sandbox: {_failure(model, settings, done)}")
+    if model.first is None and missing is not None and _is_not_found(missing, done):
+        raise not_installed(program, missing)
+    raise ToolchainError(f"{program.option} does not work in the sandbox: {_failure(model, settings, done)}")
+
+
+def _is_not_found(name: str, done: Execution) -> bool:
+    """Whether bash has said that there is no such program."""
+    endings = ("command not found", "not found", "No such file or directory")
+    return any(f": {name}: {ending}".encode() in done.stdout for ending in endings)
 
 
 def _required(tool: Tool) -> JSONObject:
@@ -91,11 +113,15 @@ def _failure(model: _ScriptedModel, settings: ProgramSettings, done: Execution) 
     printed = _one_line(done.stdout.decode(errors="replace"))
     how = f"exit status {done.exit_code}" if done.killed_by is None else "it had to be stopped"
     words = f"it printed: {printed}" if printed else "it printed nothing"
+    if model.controller.faults:
+        return f"the bridge refused its request ({model.controller.faults[0]}); {words}"
     if model.first is None:
         if "No such file" in printed or "not found" in printed:
             words += "; the sandbox shows only the programs in its key `needs` and the files in `read`"
             if settings.read:
                 words += ", whose relative paths the command has to start with $HALO_FORGE_PROGRAM_DIR/"
+            if settings.install is not None:
+                words += f"; to install it: {settings.install}"
         return f"it sent no valid request to the model ({how}); {words}{_misspelt_variable(settings)}"
     if model.result is not None:
         return f"a command did not write its file; the model was told: {_one_line(model.result)}"

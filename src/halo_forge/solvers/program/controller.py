@@ -6,25 +6,28 @@ counts only where the requests leave the ending open.
 
 from __future__ import annotations
 
-import itertools
 import threading
 import time
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 
 from halo_forge.episode import Ending, Step
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.models.messages import Message, Prompt, Reply, ToolCall
-from halo_forge.models.wire.served.base import ContextFull, Fault, Incoming, joined
+from halo_forge.models.wire.served.base import ContextFull, Incoming
+from halo_forge.models.wire.served.reading import MAX_UNKNOWN, Fault, Unknown
 from halo_forge.solvers.episodes.recording import has_filled_context
 from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN, Outcome
 from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.solvers.program.transcript import Transcript, Turn
-from halo_forge.types import Execution, FinishReason
+from halo_forge.solvers.program.turns import TurnRules
+from halo_forge.types import Execution, FinishReason, SamplingOverrides
 
 _MAX_BROKEN_CALLS = 3  # in a row
-_MAX_STOPS, _MAX_STOP_CHARACTERS = 4, 100
+MAX_STORED_BYTES = 64 * 1024 * 1024  # of an episode's requests, in which each distinct message counts once
+_SIGNALLED = 128  # a shell's exit status is higher if a signal has ended its command
+_CONTROL = Prompt("", (Message("user", "Reply with OK."),), sampling=SamplingOverrides(max_tokens=16))
 
 AskModel = Callable[[Prompt, int, bool], Reply]
 """Gets the reply to a prompt, given the request's number from 0, and whether it is of the main conversation."""
@@ -37,35 +40,40 @@ class Rules:
     Attributes:
         max_requests: the most requests that an episode may send to the model.
         context: the model's, if it is known.
-        alternates: whether the model's chat template refuses two messages of the user in a row.
     """
 
     settings: ProgramSettings
     max_requests: int
     context: int | None
-    alternates: bool = False
+    turns: TurnRules = field(default_factory=TurnRules)
 
 
 class EpisodeController:
     """The state of one episode.
 
     Args:
+        task: what the program is given.
         on_change: is called whenever the transcript has changed, by one thread at a time.
         stop: is set when the run stops.
 
     Attributes:
         refusal: the server's words, if it has refused the main conversation.
+        unknown: what the requests had that the model did not get, unless the program's file allows that.
+        faults: why requests were refused.
     """
 
     def __init__(
         self,
         rules: Rules,
         ask: AskModel,
+        task: str = "",
         on_change: Callable[[Transcript], None] = lambda transcript: None,
         stop: threading.Event | None = None,
     ) -> None:
-        self.transcript = Transcript(rules.settings)
+        self.transcript = Transcript(rules.settings, rules.turns, task)
         self.refusal: str | None = None
+        self.unknown: list[Unknown] = []
+        self.faults: list[str] = []
         self._rules = rules
         self._ask = ask
         self._on_change = on_change
@@ -84,6 +92,19 @@ class EpisodeController:
         except BaseException as error:
             self.end(error)
             return None
+
+    def note_fault(self, fault: Fault) -> None:
+        """Remember that a request was refused. A full context is the usual course of things."""
+        with self._lock:
+            if not isinstance(fault, ContextFull) and str(fault) not in self.faults and len(self.faults) < MAX_UNKNOWN:
+                self.faults.append(str(fault))
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """See `halo_forge.episode.Episode.warnings`."""
+        with self._lock:
+            unknown = (f"the bridge does not know {one}, so the model did not get it" for one in self.unknown)
+            return (*unknown, *(f"the bridge refused a request: {fault}" for fault in self.faults))
 
     def end(self, how: Ending | BaseException) -> None:
         """End the episode, unless it has ended already."""
@@ -115,6 +136,11 @@ class EpisodeController:
         with self._lock:
             if self._end is not None:
                 return None
+            if self.transcript.stored_bytes > MAX_STORED_BYTES:
+                why = f"the requests of an episode may have {MAX_STORED_BYTES // 1024**2} MB of distinct messages"
+                return Fault(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, why)
+            unknown = (one for one in incoming.unknown if one.name not in self._rules.settings.ignore)
+            self.unknown = list(dict.fromkeys([*self.unknown, *unknown]))[:MAX_UNKNOWN]
             turn = self.transcript.read(incoming)
             self._on_change(self.transcript)
             self._open.append(turn)
@@ -131,9 +157,9 @@ class EpisodeController:
             if (number := self._admit(turn)) is None:
                 return None
             started = time.monotonic()
-            reply = self._ask(self._prompt(turn, incoming.stop), number, turn.is_main)
+            reply = self._reply(turn, number)
             if reply.error is not None:
-                raise JudgeError(reply.error)
+                return Fault(HTTPStatus.BAD_REQUEST, "the model's server fails on this request, and answers others")
             with self._lock:
                 if self._end is not None:
                     return None
@@ -148,7 +174,6 @@ class EpisodeController:
                     return None
             if step.format_error is None:
                 return _passed_on(step, reply, incoming)
-            turn = replace(turn, told=None)
         self.end(Ending.FORMAT_ERRORS)
         return None
 
@@ -163,11 +188,20 @@ class EpisodeController:
             self._requests += 1
             return self._requests - 1
 
-    def _prompt(self, turn: Turn, stop: Sequence[str]) -> Prompt:
-        messages = _alternating(turn.messages) if self._rules.alternates else turn.messages
-        # Stop sequences belong to a program's format, and could cut a tool call.
-        stops = () if turn.tools else tuple(one for one in stop[:_MAX_STOPS] if 0 < len(one) <= _MAX_STOP_CHARACTERS)
-        return Prompt("", messages, tools=turn.tools, chat_stop=stops, in_conversation=True)
+    def _reply(self, turn: Turn, number: int) -> Reply:
+        """The model's reply. It has an error only if the request is the cause, and may come from a model's command.
+
+        Raises:
+            JudgeError: the server has failed.
+        """
+        prompt = Prompt("", turn.sent.messages, tools=turn.sent.tools, chat_stop=turn.stop, in_conversation=True)
+        reply = self._ask(prompt, number, turn.is_main)
+        if reply.error is None:
+            return reply
+        # Otherwise a model could avoid a bad verdict, with a command that sends something on which its server fails.
+        if turn.is_expected or self._ask(_CONTROL, number, False).error is not None:
+            raise JudgeError(reply.error)
+        return self._ask(prompt, number, turn.is_main)
 
     def _rejected(self, turn: Turn, incoming: Incoming, reply: Reply) -> Fault | None:
         if reply.refusal is None:
@@ -193,14 +227,14 @@ class EpisodeController:
     def _ending_at_exit(self, done: Execution) -> Ending | JudgeError:
         if done.killed_by is not None or done.signal is not None:
             return Ending.CRASHED
-        if any(self._was_given_up(turn, done) for turn in self._open):
+        if (done.exit_code or 0) <= _SIGNALLED and any(self._was_given_up(turn, done) for turn in self._open):
             return JudgeError("the agent program gave up while the model worked on a reply; raise its timeout")
         has_worked = done.exit_code == 0 and self._requests > 0
         return self._seen_ending() or (Ending.FINISHED if has_worked else Ending.CRASHED)
 
     def _was_given_up(self, turn: Turn, done: Execution) -> bool:
         """Whether the program needed the reply to a request that was open at its exit."""
-        if not turn.is_main or bool(turn.tools) != self.transcript.has_tools:
+        if not turn.is_expected or bool(turn.sent.tools) != self.transcript.has_tools:
             return False
         # A program may ask several times at once, and be content with the first replies.
         has_other_reply = any(step.aside is None for step in self.transcript.steps[turn.earlier_steps :])
@@ -219,14 +253,3 @@ def _passed_on(step: Step, reply: Reply, incoming: Incoming) -> Reply:
         prompt_tokens=reply.prompt_tokens or incoming.size // CHARACTERS_PER_TOKEN,
         n_tokens=reply.n_tokens or written // CHARACTERS_PER_TOKEN,
     )
-
-
-def _alternating(messages: Sequence[Message]) -> tuple[Message, ...]:
-    """The conversation with each run of the user's messages as one message."""
-    result = list(messages[:1])
-    for before, message in itertools.pairwise(messages):
-        if before.role == message.role == "user":
-            result[-1] = joined(result[-1], message)
-        else:
-            result.append(message)
-    return tuple(result)

@@ -17,7 +17,7 @@ from halo_forge.episode import TOOL_ARGUMENT
 from halo_forge.errors import UserError, did_you_mean, quote, quote_path
 
 _SHIPPED = Path(__file__).with_name("shipped")
-_DESCRIPTIVE = ("name", "install")  # these keys change nothing in an episode
+_DESCRIPTIVE = ("name", "install", "ignore")  # these keys change nothing in an episode
 _Text = Annotated[str, msgspec.Meta(pattern=r"\A[^\0]*\Z")]
 _Word = Annotated[str, msgspec.Meta(pattern=r"\A[^\0\n]+\Z")]
 _Variable = Annotated[str, msgspec.Meta(pattern=r"\A[A-Za-z_][A-Za-z0-9_]*\Z")]
@@ -34,6 +34,7 @@ class ProgramSettings(msgspec.Struct, frozen=True, omit_defaults=True):
         shell_tool, shell_argument: the tool with which the model runs a command, and its argument for the command.
         max_silence_s: after this time without an open request, the program counts as hung. The default is above the
             ten minutes that some programs allow one command.
+        ignore: the names of fields, items and the like that the bridge does not know, and may leave out.
     """
 
     command: _Text
@@ -46,6 +47,7 @@ class ProgramSettings(msgspec.Struct, frozen=True, omit_defaults=True):
     shell_tool: _Word | None = None
     shell_argument: _Word = TOOL_ARGUMENT
     max_silence_s: Annotated[float, msgspec.Meta(gt=0)] = 660.0
+    ignore: tuple[_Word, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +98,7 @@ def _checked(content: Mapping[str, object], option: str) -> ProgramSettings:
     command = content.get("command")
     if not isinstance(command, str) or not command.strip():
         raise UserError(f"{option}: it needs a command, as one string for bash; write command = '…'")
-    for key in ("needs", "read"):
+    for key in ("needs", "read", "ignore"):
         if isinstance(content.get(key), str):
             raise UserError(f"{option}: {key} has to be a list; put its value in [ ]")
     for key in ("env", "files"):

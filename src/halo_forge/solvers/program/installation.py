@@ -37,11 +37,13 @@ class Installation:
         commands: the arguments that start each program that it needs, by that program's name.
         read_only: what the sandbox has to show.
         version: of the first program that it needs, and of the user's own files that it reads.
+        missing: the first word of the command, if it is not on PATH. It may still be a word of bash.
     """
 
     commands: Mapping[str, tuple[str, ...]]
     read_only: tuple[Path, ...]
     version: str | None
+    missing: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,25 +74,38 @@ def find_installation(program: Program, secrets: Sequence[str] = ()) -> Installa
     if files := [path for path in read if path.is_file()]:
         versions.append(_digest(files))
     commands = {name: one.argv for name, one in found.items() if os.sep not in name}
-    return Installation(commands, tuple(dict.fromkeys(paths)), ", ".join(versions) or None)
+    first = _first_program(program)
+    missing = first if first is not None and shutil.which(first) is None else None
+    return Installation(commands, tuple(dict.fromkeys(paths)), ", ".join(versions) or None, missing)
+
+
+def not_installed(program: Program, name: str) -> ToolchainError:
+    """The error for a program that needs `name`, which is not on PATH."""
+    how = "" if program.settings.install is None else f" ({program.settings.install})"
+    return ToolchainError(f"{program.option}: there is no {name} on PATH; install it{how}")
+
+
+def _first_program(program: Program) -> str | None:
+    """The first word of the command, unless that names a program of the task."""
+    first = _FIRST_WORD.match(program.settings.command)
+    if first is None or _PYTHON.fullmatch(first[1]) or (os.sep in first[1] and not os.path.isabs(first[1])):
+        return None
+    return first[1]
 
 
 def _needed(program: Program) -> Iterator[tuple[str, Path]]:
     """The name and the path of each program to show in the sandbox."""
     settings = program.settings
     if settings.needs is None:
-        first = _FIRST_WORD.match(settings.command)
-        name = "" if first is None else first[1]
-        is_the_tasks = _PYTHON.fullmatch(name) or (os.sep in name and not os.path.isabs(name))
-        found = None if is_the_tasks else shutil.which(name)
-        # If there is none, it may be a word of bash. Otherwise the check before the run has bash's own message.
+        name = _first_program(program) or ""
+        found = shutil.which(name)
+        # If there is none, it may be a word of bash. The check before the run finds out.
         if found is not None and Path(found).resolve().parent != VISIBLE_INSIDE / "bin":
             yield name, Path(os.path.abspath(found))
         return
     for name in settings.needs:
         if (found := shutil.which(name)) is None:
-            how = "" if settings.install is None else f" ({settings.install})"
-            raise ToolchainError(f"{program.option}: there is no {name} on PATH; install it{how}")
+            raise not_installed(program, name)
         yield name, Path(os.path.abspath(found))
 
 

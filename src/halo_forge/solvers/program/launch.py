@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import shlex
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from halo_forge.errors import JudgeError, UserError
@@ -15,6 +15,7 @@ from halo_forge.solvers.program import relay
 from halo_forge.solvers.program.bridge import Bridge
 from halo_forge.solvers.program.controller import EpisodeController
 from halo_forge.solvers.program.definition import Program
+from halo_forge.solvers.program.in_flight import InFlight
 from halo_forge.solvers.program.installation import Installation
 from halo_forge.types import Execution
 from halo_forge.verifiers.python.interpreter import own_interpreter
@@ -43,6 +44,7 @@ class Launcher:
     program: Program
     installation: Installation
     context: int | None
+    in_flight: InFlight = field(default_factory=InFlight)
 
     def run(self, workspace: Workspace, description: str, max_tokens: int, controller: EpisodeController) -> Execution:
         """Let the program work on a task's `description` until it exits, or until the `controller` ends the episode.
@@ -53,7 +55,8 @@ class Launcher:
         read_only = (*own_interpreter().read_only, *self.installation.read_only)
         try:
             workspace.write(f"{_FOLDER}/{relay.TASK}", description)
-            with closing(Bridge(workspace.listen(f"{_FOLDER}/{relay.SOCKET}"), controller.answer)) as bridge:
+            listener = workspace.listen(f"{_FOLDER}/{relay.SOCKET}")
+            with closing(Bridge(listener, controller.answer, self.in_flight, controller.note_fault)) as bridge:
                 self._write_files(workspace, bridge.token, max_tokens)
                 return workspace.run_until(
                     _START, controller.is_over, read_only=read_only, memory_mb=_MEMORY_MB, processes=_PROCESSES

@@ -5,15 +5,16 @@ from __future__ import annotations
 import contextlib
 import logging
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from halo_forge.episode import Ending, EpisodeProgress
+from halo_forge.episode import Ending, Episode, EpisodeProgress
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.models.base import Engine, Sampler, SamplingSettings, capabilities, sample_seed
-from halo_forge.models.messages import Prompt, Reply, Request
+from halo_forge.models.messages import Message, Prompt, Reply, Request, Tool
 from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.base import AgentSettings, SolverSession
+from halo_forge.solvers.conversation import BASH
 from halo_forge.solvers.episodes import probe
 from halo_forge.solvers.episodes.lanes import Ask, Lanes
 from halo_forge.solvers.episodes.recording import sample_of, step_seed
@@ -25,6 +26,7 @@ from halo_forge.solvers.program.definition import Program
 from halo_forge.solvers.program.installation import Installation
 from halo_forge.solvers.program.launch import Launcher, shortened
 from halo_forge.solvers.program.transcript import Transcript
+from halo_forge.solvers.program.turns import TurnRules
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Answer, Execution, FinishReason, KilledBy, Problem, Sample, SampleForm
 
@@ -32,6 +34,9 @@ _log = logging.getLogger(__name__)
 
 _LANES_PER_WORKER = 2  # unless --concurrency says more. A program takes up to 1 GB, and times its commands by the clock
 _OWN_COMMAND_S = 60.0  # no command but the program is run
+_QUESTION, _ANSWER = Message("user", "Reply with OK."), Message("assistant", "OK")
+_IRREGULAR_TURNS = (_ANSWER, _QUESTION, _ANSWER, _ANSWER, _QUESTION, _QUESTION)
+_MAX_WARNINGS = 20  # of a run; its episodes store theirs anyway
 _LIMITS = {
     KilledBy.MEMORY: "it used too much memory",
     KilledBy.OUTPUT: "it printed too much",
@@ -67,10 +72,8 @@ class ProgramSolver:
         if (warning := context_warning(self.program.name, first, launcher.context)) is not None:
             _log.warning("%s", warning)
         assert self.agent.max_steps is not None
-        rules = Rules(self.program.settings, self.agent.max_steps, launcher.context)
-        if first.tools:
-            probe.check_tool_calls(engine, session.cancel)
-            rules = replace(rules, alternates=probe.needs_alternating_turns(engine, session.cancel))
+        turns = self._check_server(engine, first, session.cancel)
+        rules = Rules(self.program.settings, self.agent.max_steps, launcher.context, turns)
 
         slots = capabilities(engine).lanes
         lanes = min(slots, session.concurrency or _LANES_PER_WORKER * session.workers, session.samples)
@@ -83,6 +86,19 @@ class ProgramSolver:
         with contextlib.closing(StepLog(store.files.steps, lambda key: True)) as log:
             player = _Player(launcher, rules, engine.settings, workspaces, log, side_offset, session.on_episode)
             yield Lanes(engine, player.play, lanes, on_reply, is_new_run=is_new_run, stop=player.stop)
+
+    def _check_server(self, engine: Engine, first: Incoming, cancel: threading.Event) -> TurnRules:
+        """Raise `ModelError` unless the engine takes the program's own tools. Returns the turns that it demands."""
+
+        def refuses(messages: Sequence[Message], *tools: Tool) -> bool:
+            return probe.short_reply(engine, messages, tools, cancel).refusal is not None
+
+        if not first.tools:
+            return TurnRules(alternates=refuses(_IRREGULAR_TURNS))
+        with_result = probe.check_tool_calls(engine, cancel)
+        reply = probe.short_reply(engine, [_QUESTION], first.tools, cancel)
+        probe.accepted(reply, engine, f"the tools of {self.program.name}", "use another server or another program")
+        return TurnRules(refuses(_IRREGULAR_TURNS), refuses([*with_result, _QUESTION], BASH))
 
     def _first_request(self, launcher: Launcher, engine: Engine, workspaces: Workspaces) -> Incoming:
         if self.program.settings.shell_tool is not None:
@@ -118,6 +134,8 @@ class _Player:
         self._log = log
         self._side_offset = side_offset
         self._on_progress = on_progress
+        self._warned: set[str] = set()
+        self._lock = threading.Lock()
 
     def play(self, ask: Ask, problem: Problem, index: int, lane: int) -> Sample:
         """Play an episode. If the server or the sandbox fails, the sample has only an error."""
@@ -133,20 +151,31 @@ class _Player:
                 self._log.add(problem, index, number, transcript.steps[number])
             self._on_progress(EpisodeProgress.of(problem.id, index, transcript.steps))
 
-        controller = EpisodeController(self._rules, ask_model, record, self.stop)
+        task = self._workspaces.describe(problem)
+        controller = EpisodeController(self._rules, ask_model, task, record, self.stop)
         record(controller.transcript)
         try:
             with self._workspaces.open(problem, WORKSPACE, {}, _OWN_COMMAND_S) as shell:
                 max_tokens = self._settings.of(problem).max_total_tokens
-                done = self._launcher.run(shell.workspace, self._workspaces.describe(problem), max_tokens, controller)
+                done = self._launcher.run(shell.workspace, task, max_tokens, controller)
                 ending = controller.ending(done)
                 answer = shell.answer()
         except JudgeError as error:
             controller.end(error)
-            unfinished = sample_of(problem, index, seed, controller.transcript.episode(), Answer("", SampleForm.PATCH))
+            unfinished = sample_of(problem, index, seed, self._episode(controller), Answer("", SampleForm.PATCH))
             return replace(unfinished, finish_reason=FinishReason.ERROR, error=str(error))
-        episode = replace(controller.transcript.episode(), ending=ending, last_words=_last_words(ending, done))
+        episode = replace(self._episode(controller), ending=ending, last_words=_last_words(ending, done))
         return replace(sample_of(problem, index, seed, episode, answer), refusal=controller.refusal)
+
+    def _episode(self, controller: EpisodeController) -> Episode:
+        """An episode that is over. Each of its warnings is logged, unless another episode has had it."""
+        warnings = controller.warnings
+        with self._lock:
+            for warning in warnings:
+                if warning not in self._warned and len(self._warned) < _MAX_WARNINGS:
+                    self._warned.add(warning)
+                    _log.warning("%s: %s", self._launcher.program.name, warning)
+        return replace(controller.transcript.episode(), warnings=warnings)
 
 
 def _last_words(ending: Ending, done: Execution) -> str | None:

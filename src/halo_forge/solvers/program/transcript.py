@@ -1,26 +1,34 @@
 """Builds an episode's steps from the requests of a program and the model's replies. It is for one thread at a time.
 
-No API says which conversation a request belongs to. It is inferred from the model's earlier replies in the request, and
-it affects only how steps are marked, the cache slot and the ending. The model always gets what the program has sent.
+Each step stores the request exactly as the model got it. Its `aside` and `told` are derived from that, for readers.
 """
 
 from __future__ import annotations
 
+import json
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass, replace
 
-from halo_forge.episode import AgentFormat, Call, Episode, SideStepKind, Step
-from halo_forge.models.messages import Message, Reply, Tool, ToolCall, encodable
+from halo_forge._util.json_size import BYTES_PER_VALUE, count_values, is_deeper
+from halo_forge.episode import AgentFormat, Call, Episode, SideStepKind, Step, StoredRequest
+from halo_forge.models.messages import Message, Reply, ToolCall, encodable
 from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.episodes.recording import plain_step
 from halo_forge.solvers.program.definition import ProgramSettings
+from halo_forge.solvers.program.echoes import Echoes
+from halo_forge.solvers.program.labels import MainConversation, text_of
+from halo_forge.solvers.program.turns import TurnRules
+from halo_forge.solvers.stored_requests import RequestWriter, SentRequest, new_texts
 from halo_forge.types import FinishReason
 
-_MAX_CHARACTERS = 1_000_000  # of a stored text that comes from the program
+_MAX_CHARACTERS = 1_000_000  # of a text from the program that is stored for readers
+_REPEATED_CHARACTERS = 200  # that `Step.told` shows of a message that the model has had before
+_MAX_ARGUMENT_DEPTH = 32  # the program has to be able to send the call back
 _USABLE_ID = re.compile(r"[\w.:-]{1,64}")
-# A summary is recognised by one of its last lines, because programs cut and reword its start.
-_SUMMARY_LINES, _TELLING_CHARACTERS = 20, 20
+_MAX_STOPS, _MAX_STOP_CHARACTERS = 4, 100
+_AS_REPLY = "[the program has written this as a reply of the model]"
+_AS_RESULT = "[the program has changed or added the result of a call]"
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,27 +36,38 @@ class Turn:
     """A request that waits for its reply.
 
     Attributes:
-        messages: what the model gets.
-        told: see `Step.told`.
+        sent, stop: what the model gets.
+        digest: see `Echoes.restored`.
+        is_opening: whether it has started the main conversation.
+        is_expected: whether the main conversation needs it now. Any other request may come from a model's command.
         earlier_steps: how many steps the episode had when the request came.
     """
 
-    messages: tuple[Message, ...]
-    tools: tuple[Tool, ...]
+    sent: SentRequest
+    stop: tuple[str, ...]
+    digest: bytes
     is_main: bool
-    told: str | None
+    is_opening: bool
+    is_expected: bool
     earlier_steps: int
 
 
 class Transcript:
-    """The steps of one episode, in the order of the replies."""
+    """The steps of one episode, in the order of the replies.
 
-    def __init__(self, settings: ProgramSettings) -> None:
+    Attributes:
+        stored_bytes: about how much memory the stored requests take.
+    """
+
+    def __init__(self, settings: ProgramSettings, rules: TurnRules, task: str) -> None:
         self.steps: list[Step] = []
+        self.stored_bytes = 0
         self._settings = settings
-        self._first: Incoming | None = None  # the main conversation's first request
-        self._history: set[int] = set()  # the replies that its next request should have
-        self._seen: set[str] = set()  # the texts that the model has been told in it
+        self._rules = rules
+        self._task = task
+        self._main: MainConversation | None = None
+        self._writer = RequestWriter()
+        self._echoes = Echoes()
         self._by_call: dict[str, int] = {}
         self._by_text: dict[str, int] = {}
         self._first_changed = 0
@@ -56,23 +75,17 @@ class Transcript:
     @property
     def last_main_step(self) -> Step | None:
         """The latest step of the main conversation."""
-        return next((step for step in reversed(self.steps) if step.aside is None), None)
+        return None if self._main is None else self._main.last_step
 
     @property
     def has_tools(self) -> bool:
         """Whether the main conversation offers tools."""
-        return self._first is not None and bool(self._first.tools)
+        return self._main is not None and bool(self._main.first.tools)
 
     def episode(self) -> Episode:
         """The episode so far."""
-        first = self._first or Incoming(())
-        return Episode(
-            AgentFormat.TOOLS,
-            _text_of(first.messages, "system"),
-            _text_of(first.messages, "user"),
-            tuple(self.steps),
-            tools=[tool.as_dict() for tool in first.tools],
-        )
+        tools = [] if self._main is None else [tool.as_dict() for tool in self._main.first.tools]
+        return Episode(AgentFormat.TOOLS, self._system, self._task, tuple(self.steps), tools=tools)
 
     def take_changes(self) -> range:
         """The numbers of the steps from the first one that has changed since the last call."""
@@ -81,81 +94,75 @@ class Transcript:
         return changed
 
     def read(self, incoming: Incoming) -> Turn:
-        """Record the results of calls that a request has, and find its conversation."""
+        """Record the results of calls that a request has, find its conversation, and prepare it for the model."""
         for message in incoming.messages:
             if message.tool_call_id in self._by_call:
                 self._add_result(self._by_call[message.tool_call_id], message)
-        numbers = [self._number_of(message) for message in incoming.messages]
-        known = [number for number in numbers if number is not None]
-        messages = tuple(map(self._with_echo, incoming.messages, numbers))
-
-        if self._first is None or (incoming.tools and not self._first.tools):
+        is_opening = self._main is None or (bool(incoming.tools) and not self.has_tools)
+        if is_opening:
             self._start(incoming)
-            return Turn(messages, incoming.tools, True, None, len(self.steps))
-        was_cut = not self._history <= set(known)
-        is_main = (was_cut and self._mark_summaries(incoming)) or self._continues(incoming, known)
-        told = _latest(incoming.messages) if known and not (is_main and was_cut) else incoming.messages
-        if is_main:
-            self._history = {number for number in known if self.steps[number].aside is None}
-            if not known or was_cut:
-                told = [message for message in told if message.content not in self._seen]
-            self._seen.update(message.content for message in told)
-        return Turn(messages, incoming.tools, is_main, _text_of(told, "system", "user") or None, len(self.steps))
+        is_main = is_opening or self._follow(incoming)
+        is_expected = is_main and self._needs_reply()
+        messages, digest = self._echoes.restored(self._rules.applied_to(incoming.messages), incoming.tools)
+        # Stop sequences belong to a program's format, and could cut a tool call.
+        stops = () if incoming.tools else incoming.stop[:_MAX_STOPS]
+        stop = tuple(one for one in stops if 0 < len(one) <= _MAX_STOP_CHARACTERS)
+        sent = SentRequest(messages, incoming.tools)
+        return Turn(sent, stop, digest, is_main, is_opening, is_expected, len(self.steps))
 
     def add(self, turn: Turn, reply: Reply, seconds: float) -> Step:
         """Record the reply to a request. Returns its step, whose calls have ids that are unique in the episode."""
+        assert self._main is not None
         number = len(self.steps)
-        is_main = turn.is_main and bool(turn.tools) == self.has_tools  # the main conversation may have started since
-        step = replace(plain_step(reply), duration_s=round(seconds, 3), told=turn.told)
-        if not is_main:
-            told = _text_of(turn.messages, "system", "user") if turn.is_main else turn.told
-            step = replace(step, aside=SideStepKind.SIDE, told=told)
+        is_main = turn.is_main and bool(turn.sent.tools) == self.has_tools  # it may have started since
+        request = self._stored(turn, reply.seed)
+        told = self._told(turn.sent, request, is_opening=is_main and turn.is_opening and self.last_main_step is None)
+        aside = None if is_main else SideStepKind.SIDE
+        step = replace(plain_step(reply), duration_s=round(seconds, 3), aside=aside, told=told, request=request)
         if reply.finish_reason in (FinishReason.LENGTH, FinishReason.FILTERED):
             step = replace(step, echo=None)  # a parser may have completed a call that was cut, so none is passed on
-        elif reply.broken_call is not None:
-            step = replace(step, format_error=reply.broken_call, is_dropped=True, echo=None)
+        elif (fault := _fault_of_calls(reply)) is not None:
+            step = replace(step, format_error=fault, is_dropped=True, echo=None)
         else:
             step = replace(step, calls=tuple(self._call(call, number) for call in reply.tool_calls))
-        if not step.calls:
+        if step.calls and is_main:
+            self._main.add_reply(number)
+        elif not step.calls:
             self._by_text[step.text.strip()] = number
-        elif is_main:
-            self._history.add(number)
+        self._echoes.add(step, turn.digest)
         self.steps.append(step)
         return step
+
+    @property
+    def _system(self) -> str:
+        return "" if self._main is None else text_of(self._main.first.messages, "system")[:_MAX_CHARACTERS]
 
     def _start(self, incoming: Incoming) -> None:
         """Start the main conversation. Earlier requests had no tools, such as one that asks for a title."""
         for number, step in enumerate(self.steps):
-            opening = None if self._first is None or number else _text_of(self._first.messages, "system", "user")
-            self._change(number, replace(step, aside=SideStepKind.SIDE, told=step.told or opening))
-        self._first = incoming
-        self._history = set()
-        self._seen = {message.content for message in incoming.messages}
+            told = step.told if number else "\n\n".join(filter(None, (self._system, step.told or self._task)))
+            self._change(number, replace(step, aside=SideStepKind.SIDE, told=told))
+        self._main = MainConversation(incoming, self._task, self.steps)
 
-    def _continues(self, incoming: Incoming, known: Sequence[int]) -> bool:
-        """Whether a request that has the replies with the numbers `known` belongs to the main conversation."""
-        assert self._first is not None
-        if bool(incoming.tools) != self.has_tools:
-            return False
-        if known:
-            return self.steps[known[-1]].aside is not SideStepKind.SIDE
-        # Without tools, a program may send each question on its own.
-        roles = ("system", "user") if self.has_tools else ("system",)
-        return _text_of(incoming.messages, *roles).startswith(_text_of(self._first.messages, *roles))
-
-    def _mark_summaries(self, incoming: Incoming) -> bool:
-        """Mark the latest replies that a request has in place of the earlier turns. True if there are any."""
-        assert self._first is not None
-        if not {tool.name for tool in incoming.tools} >= {tool.name for tool in self._first.tools}:
-            return False  # a subagent has fewer tools
-        told = _text_of(incoming.messages, "user", "assistant")
-        later = range(max(self._history) + 1, len(self.steps))
-        summaries = [number for number in later if _is_quoted(self.steps[number], told)]
-        if not self.has_tools:  # every reply is quoted, and a program may just have dropped the oldest ones
-            summaries = [number for number in summaries if self.steps[number].aside is not None]
+    def _follow(self, incoming: Incoming) -> bool:
+        """Whether a request continues the main conversation. The summaries that it has are marked."""
+        assert self._main is not None
+        known = [number for number in map(self._number_of, incoming.messages) if number is not None]
+        summaries = self._main.summaries_in(incoming, known)
         for number in summaries:
             self._change(number, replace(self.steps[number], aside=SideStepKind.SUMMARY))
-        return bool(summaries)
+        is_main = bool(summaries) or self._main.is_continued_by(incoming, known)
+        if is_main:
+            self._main.add_request(known)
+        return is_main
+
+    def _needs_reply(self) -> bool:
+        """Whether no command of the main conversation is running, and the model has not ended it either."""
+        assert self._main is not None
+        last = self._main.last_step
+        if last is None or not self.has_tools:
+            return True
+        return not self._main.is_running_a_call if last.calls else last.is_cut or last.is_dropped
 
     def _number_of(self, message: Message) -> int | None:
         """The step whose reply a message is."""
@@ -165,16 +172,50 @@ class Transcript:
             return self._by_call.get(message.tool_calls[0].id)
         return self._by_text.get(message.content.strip())
 
-    def _with_echo(self, message: Message, number: int | None) -> Message:
-        """A reply with what the model's server wants back, of which the program has seen only the plain thinking."""
-        if number is None:
-            return message
-        step = self.steps[number]
-        echoes = {call.id: call.echo for call in step.calls}
-        calls = tuple(replace(call, echo=echoes.get(call.id)) for call in message.tool_calls)
-        is_plain = all(isinstance(value, str) for value in (step.echo or {}).values())
-        has_dropped_thinking = bool(step.reasoning) and message.echo is None
-        return replace(message, tool_calls=calls, echo=None if is_plain and has_dropped_thinking else step.echo)
+    def _stored(self, turn: Turn, seed: int | None) -> StoredRequest:
+        request = replace(self._writer.add(turn.sent), stop=turn.stop, seed=seed)
+        text = json.dumps(asdict(request)).encode()
+        self.stored_bytes += len(text) + BYTES_PER_VALUE * count_values(text, len(text))
+        return request
+
+    def _told(self, sent: SentRequest, request: StoredRequest, *, is_opening: bool) -> str | None:
+        """See `Step.told`. The episode itself has the opening's system message, and the task."""
+        if is_opening:
+            new = {at: message.content for at, message in enumerate(sent.messages) if message.role != "system"}
+        else:
+            new = new_texts(request)
+        told = "\n\n".join(filter(None, self._words_of_program(sent.messages, new)))
+        return None if is_opening and told.strip() == self._task.strip() else told[:_MAX_CHARACTERS] or None
+
+    def _words_of_program(self, messages: tuple[Message, ...], new: dict[int, str]) -> Iterator[str]:
+        """What is new in the messages, and what is repeated after the model's last reply."""
+        own = {at for at, message in enumerate(messages) if self._is_own_reply(message)}
+        last_own = max(own, default=len(messages))
+        for position, message in enumerate(messages):
+            if position in own:
+                continue
+            if position not in new:
+                if position > last_own and message.role == "user":
+                    is_long = len(message.content) > _REPEATED_CHARACTERS
+                    yield message.content[:_REPEATED_CHARACTERS] + ("[…]" if is_long else "")
+            elif message.role == "assistant":
+                calls = (f"{call.name} {call.encoded_arguments}" for call in message.tool_calls)
+                yield "\n".join(filter(None, (_AS_REPLY, new[position], *calls, "[end of it]")))
+            elif message.role != "tool":
+                yield new[position]
+            elif (output := self._output_of(message)) is not None and message.content.startswith(output):
+                yield message.content.removeprefix(output).strip()  # a note that had to become a part of the result
+            else:
+                yield f"{_AS_RESULT}\n{new[position]}"
+
+    def _is_own_reply(self, message: Message) -> bool:
+        number = self._number_of(message)
+        return number is not None and message.content.strip() == self.steps[number].text.strip()
+
+    def _output_of(self, result: Message) -> str | None:
+        number = self._by_call.get(result.tool_call_id or "")
+        calls = () if number is None else self.steps[number].calls
+        return next((call.output for call in calls if call.id == result.tool_call_id), None)
 
     def _call(self, call: ToolCall, number: int) -> Call:
         is_usable = _USABLE_ID.fullmatch(call.id) and call.id not in self._by_call
@@ -202,19 +243,7 @@ class Transcript:
         self._first_changed = min(self._first_changed, number)
 
 
-def _text_of(messages: Sequence[Message], *roles: str) -> str:
-    return "\n\n".join(message.content for message in messages if message.role in roles)[:_MAX_CHARACTERS]
-
-
-def _latest(messages: Sequence[Message]) -> Sequence[Message]:
-    """The messages after the model's last one."""
-    last = max(at for at, message in enumerate(messages) if message.role == "assistant")
-    return messages[last + 1 :]
-
-
-def _is_quoted(step: Step, text: str) -> bool:
-    said = step.text.strip()
-    if step.calls or not said:
-        return False
-    lines = [line for line in map(str.strip, said.splitlines()) if len(line) >= _TELLING_CHARACTERS]
-    return any(line in text for line in (said, *lines[-_SUMMARY_LINES:]))
+def _fault_of_calls(reply: Reply) -> str | None:
+    if any(is_deeper(dict(call.arguments), _MAX_ARGUMENT_DEPTH) for call in reply.tool_calls):
+        return f"The arguments of a tool call are nested more than {_MAX_ARGUMENT_DEPTH} levels deep."
+    return reply.broken_call

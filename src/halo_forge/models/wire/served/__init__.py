@@ -1,7 +1,7 @@
 """The other direction of `halo_forge.models.wire`: reads a client's request, and writes the reply that it expects.
 
-Nothing is received or sent here. A request is untrusted, and only its messages, its function tools and its stop
-sequences are read. Texts are joined as llama-server joins them.
+Nothing is received or sent here. A request is untrusted: `reading` limits it, and reports whatever the model would not
+get. Texts are joined as llama-server joins them.
 """
 
 from collections.abc import Callable, Mapping

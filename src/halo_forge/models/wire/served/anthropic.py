@@ -6,12 +6,11 @@ import json
 import secrets
 from collections.abc import Iterator
 
-from msgspec import Struct
-
-from halo_forge.models.messages import Message, Reply, ToolCall
+from halo_forge.models.messages import Message, Reply, Tool, ToolCall
 from halo_forge.models.wire.anthropic import call_block
 from halo_forge.models.wire.served import base
-from halo_forge.models.wire.served.base import MODEL, ContextFull, Fault, Incoming, Part
+from halo_forge.models.wire.served.base import MODEL, ContextFull, Format, Incoming, ToolChoice
+from halo_forge.models.wire.served.reading import Fault, Part, RequestReader, Shape, text_of
 from halo_forge.types import FinishReason, JSONObject
 
 _SIGNATURE = "halo-forge"  # clients drop thinking that has no signature
@@ -20,36 +19,46 @@ _ERROR_TYPES = {401: "authentication_error", 404: "not_found_error", 413: "reque
 
 
 class _Block(Part):
-    """A block of any type."""
+    TYPES = (*Part.TYPES, *_NOT_CONTENT)
 
     thinking: str = ""
+    data: str = ""  # of redacted thinking, which no model can read but the one that wrote it
     id: str = ""
     name: str = ""
     input: JSONObject | None = None
     tool_use_id: str = ""
-    content: str | list[Part] | JSONObject | None = None
+    content: str | list[Part] | None = None
 
 
-class _Message(Struct):
+class _Message(Shape):
     role: str
     content: str | list[_Block]
 
 
-class _Tool(Struct):
-    """A tool without a schema is the service's own, such as web search."""
+class _Tool(Shape):
+    KIND = "tool"
+    TYPES = ("custom",)
 
-    name: str = ""
-    description: str | None = None
+    name: str
+    type: str = "custom"
+    description: str = ""
     input_schema: JSONObject | None = None
+    input_examples: tuple[JSONObject, ...] = ()
 
 
-class _Request(Struct):
+class _Output(Shape):
+    format: Format | None = None
+
+
+class _Request(Shape):
     messages: list[_Message]
     system: str | list[Part] | None = None
-    tools: list[_Tool] | None = None
-    tool_choice: Part | None = None
-    stop_sequences: list[str] | None = None
-    stream: bool | None = None
+    tools: tuple[_Tool, ...] = ()
+    tool_choice: ToolChoice | None = None
+    output_config: _Output | None = None
+    output_format: Format | None = None
+    stop_sequences: tuple[str, ...] = ()
+    stream: bool = False
 
 
 class MessagesApi:
@@ -60,16 +69,17 @@ class MessagesApi:
         self._has_started = False
 
     def read(self, body: bytes) -> Incoming:
-        request = base.decoded(body, _Request)
-        system = Message("system", base.text_of(request.system, ""))
-        messages = (message for given in request.messages for message in _messages(given))
-        forbids_calls = request.tool_choice is not None and request.tool_choice.type == "none"
-        tools = () if forbids_calls else (one for one in request.tools or () if one.input_schema is not None)
-        return Incoming(
-            base.with_one_system_message([system, *messages]),
-            tuple(base.tool_of(one.name, one.description, one.input_schema) for one in tools),
-            tuple(request.stop_sequences or ()),
-            bool(request.stream),
+        reader = RequestReader()
+        request = reader.request(body, _Request)
+        messages = (message for given in request.messages for message in _messages(given, reader))
+        return base.incoming(
+            reader,
+            [Message("system", text_of(request.system, "")), *messages],
+            map(_function, request.tools),
+            request.tool_choice,
+            (request.output_config or _Output()).format or request.output_format,
+            request.stop_sequences,
+            request.stream,
         )
 
     def whole(self, outcome: Reply | Fault) -> JSONObject:
@@ -101,23 +111,26 @@ class MessagesApi:
         yield {"type": "message_stop"}
 
 
-def _messages(given: _Message) -> Iterator[Message]:
-    if given.role not in base.ROLES:
-        raise Fault(400, f"there is no role {given.role[:50]!r}")
-    role = base.ROLES[given.role]
+def _function(tool: _Tool) -> Tool:
+    examples = f"\n\nExamples of its arguments: {json.dumps(tool.input_examples)}" if tool.input_examples else ""
+    return base.tool_of(tool.name, tool.description + examples, tool.input_schema)
+
+
+def _messages(given: _Message, reader: RequestReader) -> Iterator[Message]:
+    role = base.role_of(given.role, reader)
     blocks = [_Block(text=given.content)] if isinstance(given.content, str) else given.content
     parts = [block for block in blocks if block.type not in _NOT_CONTENT]
     if role == "assistant":
         uses = (block for block in blocks if block.type == "tool_use")
-        calls = tuple(ToolCall(block.id, block.name, base.arguments_of(block.input)) for block in uses)
+        calls = tuple(ToolCall(block.id, block.name, block.input or {}) for block in uses)
         thinking = "".join(block.thinking for block in blocks)
-        yield Message(role, base.text_of(parts), calls, echo=base.thinking_echo(thinking))
+        yield Message(role, text_of(parts), calls, echo=base.thinking_echo(thinking))
         return
     for block in blocks:  # results come first, because other APIs demand them right after their calls
-        if block.type == "tool_result" and not isinstance(block.content, dict):
-            yield Message("tool", base.text_of(block.content, ""), tool_call_id=block.tool_use_id)
+        if block.type == "tool_result":
+            yield Message("tool", text_of(block.content, ""), tool_call_id=block.tool_use_id)
     if parts:
-        yield Message(role, base.text_of(parts))
+        yield Message(role, text_of(parts))
 
 
 def _blocks(reply: Reply) -> Iterator[JSONObject]:

@@ -1,33 +1,20 @@
-"""What the served APIs share: the request in our terms, the faults, and careful reading of JSON."""
+"""What the served APIs share: the request in our terms, the faults, and the parts that all of them build alike."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
-from typing import Any, Protocol, TypeVar
+from dataclasses import dataclass, field, replace
+from typing import Protocol
 
-import msgspec
-
-from halo_forge.models.messages import Message, Reply, Role, Tool, encodable
+from halo_forge.models.messages import Message, Reply, Role, Tool
 from halo_forge.models.wire.chat import REASONING_CONTENT
+from halo_forge.models.wire.served.reading import Fault, RequestReader, Shape, Unknown
 from halo_forge.types import JSONObject
-
-_Shape = TypeVar("_Shape")
 
 MODEL = "halo-forge"
 """The name of the model in every reply."""
-ROLES: dict[str, Role] = {"system": "system", "developer": "system", "user": "user", "assistant": "assistant"}
-_MAX_DEPTH = 64  # of a schema or of arguments; far deeper ones would overflow the stack of whatever encodes them
-_LEFT_OUT = "[A part that is not text was left out.]"
-
-
-class Fault(Exception):
-    """A request gets an error with this HTTP status instead of a reply."""
-
-    def __init__(self, status: int, message: str) -> None:
-        super().__init__(message)
-        self.status = status
+_ROLES: dict[str, Role] = {"system": "system", "developer": "system", "user": "user", "assistant": "assistant"}
 
 
 class ContextFull(Fault):
@@ -41,12 +28,19 @@ class ContextFull(Fault):
 
 @dataclass(frozen=True, slots=True)
 class Incoming:
-    """A client's request. Only its first message can be a system message, and thinking is in each `Message.echo`."""
+    """A client's request. Only its first message can be a system message, and thinking is in each `Message.echo`.
+
+    Attributes:
+        unknown: what the request has besides, and the model does not get.
+        values: the number of its JSON values.
+    """
 
     messages: tuple[Message, ...]
     tools: tuple[Tool, ...] = ()
     stop: tuple[str, ...] = ()
     is_streamed: bool = False
+    unknown: tuple[Unknown, ...] = ()
+    values: int = field(default=0, compare=False)
 
     @property
     def size(self) -> int:
@@ -72,40 +66,73 @@ class ServedApi(Protocol):
         """The rest of the stream."""
 
 
-class Part(msgspec.Struct):
-    """A part of a message's content. A search for tools has parts with a `tool_name` as its result."""
+class Format(Shape):
+    """The form that a reply has to have. Chat completions have the schema one level further down."""
+
+    KIND = "format"
+    TYPES = ("text", "json_object", "json_schema")
 
     type: str = "text"
-    text: str | None = None
-    tool_name: str | None = None
-
-    @property
-    def shown(self) -> str:
-        if self.text is not None:
-            return self.text
-        return _LEFT_OUT if self.tool_name is None else f"The tool {self.tool_name} is now available.\n"
+    description: str | None = None
+    schema: JSONObject | None = None
+    json_schema: Format | None = None
 
 
-def decoded(body: bytes, shape: type[_Shape]) -> _Shape:
-    """A request's JSON as `shape`."""
-    try:
-        return msgspec.convert(_json(body), shape)
-    except (ValueError, RecursionError) as error:
-        raise Fault(400, f"the request is not valid: {error}") from None
+class ToolChoice(Shape):
+    """Which tool a reply has to call. Chat completions have its name one level further down."""
+
+    KIND = "tool choice"
+    TYPES = ("auto", "none", "required", "any", "tool", "function", "custom")
+
+    type: str = "auto"
+    namespace: str | None = None
+    name: str | None = None
+    function: ToolChoice | None = None
 
 
-def _json(text: bytes) -> Any:
-    try:
-        return msgspec.json.decode(text)
-    except msgspec.DecodeError:  # JavaScript writes a lone surrogate if it cuts a text within an emoji
-        return encodable(json.loads(text, parse_constant=str))
+def incoming(
+    reader: RequestReader,
+    messages: Iterable[Message],
+    tools: Iterable[Tool],
+    choice: str | ToolChoice | None,
+    form: Format | None,
+    stop: Iterable[str],
+    is_streamed: bool | None,
+) -> Incoming:
+    """A request from its parts. Not every engine can enforce a `choice` or a `form`, so the model is told them."""
+    choice = ToolChoice(choice) if isinstance(choice, str) else choice or ToolChoice()
+    if choice.type not in ToolChoice.TYPES:
+        reader.report(ToolChoice.KIND, choice.type)
+    offered = () if choice.type == "none" else tuple(tools)
+    demands = [_demanded_call(choice) if offered else "", _demanded_form(form or Format())]
+    conversation = with_one_system_message([*messages, *(Message("system", one) for one in demands)])
+    return Incoming(conversation, offered, tuple(stop), bool(is_streamed), reader.unknown, reader.values)
 
 
-def text_of(content: str | Sequence[Part] | None, separator: str = "\n") -> str:
-    """The text of a message's content."""
-    if content is None or isinstance(content, str):
-        return content or ""
-    return separator.join(part.shown for part in content)
+def _demanded_call(choice: ToolChoice) -> str:
+    if (name := (choice.function or choice).name) is not None:
+        return f"Reply with a call of the tool {full_name(choice.namespace, name)}."
+    return "Reply with a call of a tool." if choice.type in ("required", "any") else ""
+
+
+def _demanded_form(form: Format) -> str:
+    if form.type == "text":
+        return ""
+    wanted = form.json_schema or form
+    schema = "" if wanted.schema is None else f" It has to follow this schema: {json.dumps(wanted.schema)}"
+    return f"Reply with a JSON object only.{schema} {wanted.description or ''}".rstrip()
+
+
+def full_name(namespace: str | None, name: str) -> str:
+    """The name by which the model knows a tool of a namespace."""
+    return f"{namespace}__{name}" if namespace else name
+
+
+def role_of(given: str, reader: RequestReader) -> Role:
+    """The role of a message that is no call's result. An unknown one is reported, and becomes the user's."""
+    if given not in _ROLES:
+        reader.report("role", given)
+    return _ROLES.get(given, "user")
 
 
 def thinking_echo(text: str | None) -> JSONObject | None:
@@ -113,49 +140,31 @@ def thinking_echo(text: str | None) -> JSONObject | None:
     return {REASONING_CONTENT: text} if text else None
 
 
-def arguments_of(given: str | JSONObject | None) -> JSONObject:
-    """The arguments of an earlier call, which may be JSON text."""
-    if isinstance(given, str):
-        return shallow(decoded(given.encode() or b"{}", JSONObject))
-    return shallow(given or {})
-
-
 def tool_of(name: str, description: str | None, schema: JSONObject | None) -> Tool:
     """A function tool."""
-    return Tool(name, description or "", shallow(schema or {"type": "object", "properties": {}}))
-
-
-def shallow(value: JSONObject) -> JSONObject:
-    """`value`, unless it is nested too deeply."""
-    level: list[Any] = [value]
-    for _ in range(_MAX_DEPTH):
-        children = (one.values() if isinstance(one, dict) else one for one in level)
-        level = [child for several in children for child in several if isinstance(child, dict | list)]
-        if not level:
-            return value
-    raise Fault(400, f"the request is nested more than {_MAX_DEPTH} levels deep")
+    return Tool(name, description or "", schema or {"type": "object", "properties": {}})
 
 
 def with_one_system_message(messages: Iterable[Message]) -> tuple[Message, ...]:
     """A conversation as most chat templates demand it: later system messages become the user's."""
-    result: list[Message] = []
+    groups: list[list[Message]] = []
     for message in messages:
         if message.role != "system":
-            result.append(message)
+            groups.append([message])
         elif not message.content:
             continue
-        elif result and result[-1].role in ("system", "user"):
-            result[-1] = joined(result[-1], message)
+        elif groups and groups[-1][0].role in ("system", "user"):
+            groups[-1].append(message)
         else:
-            result.append(replace(message, role="user") if result else message)
-    if all(message.role == "system" for message in result):
+            groups.append([replace(message, role="user") if groups else message])
+    if all(group[0].role == "system" for group in groups):
         raise Fault(400, "the request has no message of the user")
-    return tuple(result)
+    return tuple(map(joined, groups))
 
 
-def joined(first: Message, second: Message) -> Message:
-    """The first message, with the text of both."""
-    return replace(first, content=f"{first.content}\n\n{second.content}")
+def joined(messages: Sequence[Message]) -> Message:
+    """The first message, with the texts of all."""
+    return replace(messages[0], content="\n\n".join(message.content for message in messages if message.content))
 
 
 def event_stream(events: Iterable[JSONObject]) -> bytes:

@@ -6,15 +6,14 @@ import secrets
 import time
 from collections.abc import Iterator
 
-from msgspec import Struct
-
 from halo_forge.models.messages import Message, Reply, ToolCall
 from halo_forge.models.wire.served import base
-from halo_forge.models.wire.served.base import MODEL, ContextFull, Fault, Incoming, Part
+from halo_forge.models.wire.served.base import MODEL, ContextFull, Format, Incoming, ToolChoice
+from halo_forge.models.wire.served.reading import Fault, Part, RequestReader, Shape, text_of
 from halo_forge.types import FinishReason, JSONObject
 
 
-class _Function(Struct):
+class _Function(Shape):
     """In a tool or in a call."""
 
     name: str
@@ -23,28 +22,35 @@ class _Function(Struct):
     arguments: str | JSONObject | None = None
 
 
-class _Entry(Struct):
-    """A tool or a call. Those that are no function are the service's own."""
+class _Entry(Shape):
+    """A tool or a call."""
 
-    id: str | None = None
-    function: _Function | None = None
+    KIND = "tool"
+    TYPES = ("function",)
+
+    function: _Function
+    type: str = "function"
+    id: str = ""
 
 
-class _Message(Struct):
+class _Message(Shape):
     role: str
     content: str | list[Part] | None = None
-    tool_calls: list[_Entry] | None = None
-    tool_call_id: str | None = None
+    refusal: str | None = None
+    tool_calls: tuple[_Entry, ...] = ()
+    tool_call_id: str = ""
     reasoning_content: str | None = None
     reasoning: str | None = None
 
 
-class _Request(Struct):
+class _Request(Shape):
     messages: list[_Message]
-    tools: list[_Entry] | None = None
-    tool_choice: str | JSONObject | None = None
-    stop: str | list[str] | None = None
-    stream: bool | None = None
+    tools: tuple[_Entry, ...] = ()
+    tool_choice: str | ToolChoice | None = None
+    response_format: Format | None = None
+    stop: str | tuple[str, ...] = ()
+    stream: bool = False
+    n: int = 1
 
 
 class ChatApi:
@@ -54,14 +60,19 @@ class ChatApi:
         self._head = {"id": f"chatcmpl-{secrets.token_hex(12)}", "created": int(time.time()), "model": MODEL}
 
     def read(self, body: bytes) -> Incoming:
-        request = base.decoded(body, _Request)
-        entries = () if request.tool_choice == "none" else request.tools or ()
-        functions = (entry.function for entry in entries if entry.function is not None)
-        return Incoming(
-            base.with_one_system_message(map(_message, request.messages)),
-            tuple(base.tool_of(one.name, one.description, one.parameters) for one in functions),
-            (request.stop,) if isinstance(request.stop, str) else tuple(request.stop or ()),
-            bool(request.stream),
+        reader = RequestReader()
+        request = reader.request(body, _Request)
+        if request.n != 1:
+            reader.report("field", "n")
+        functions = (entry.function for entry in request.tools)
+        return base.incoming(
+            reader,
+            (_message(given, reader) for given in request.messages),
+            (base.tool_of(one.name, one.description, one.parameters) for one in functions),
+            request.tool_choice,
+            request.response_format,
+            [request.stop] if isinstance(request.stop, str) else request.stop,
+            request.stream,
         )
 
     def whole(self, outcome: Reply | Fault) -> JSONObject:
@@ -93,18 +104,15 @@ class ChatApi:
         return {**self._head, "object": "chat.completion.chunk", "choices": [choice]}
 
 
-def _message(given: _Message) -> Message:
-    text = base.text_of(given.content)
+def _message(given: _Message, reader: RequestReader) -> Message:
+    text = text_of(given.content or given.refusal)
     if given.role == "tool":
-        return Message("tool", text, tool_call_id=given.tool_call_id or "")
-    if given.role not in base.ROLES:
-        raise Fault(400, f"there is no role {given.role[:50]!r}")
+        return Message("tool", text, tool_call_id=given.tool_call_id)
     if given.role != "assistant":
-        return Message(base.ROLES[given.role], text)
+        return Message(base.role_of(given.role, reader), text)
     calls = tuple(
-        ToolCall(entry.id or "", entry.function.name, base.arguments_of(entry.function.arguments))
-        for entry in given.tool_calls or ()
-        if entry.function is not None
+        ToolCall(entry.id, entry.function.name, reader.arguments(entry.function.arguments))
+        for entry in given.tool_calls
     )
     return Message("assistant", text, calls, echo=base.thinking_echo(given.reasoning_content or given.reasoning))
 

@@ -10,15 +10,13 @@ import itertools
 import secrets
 import time
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
-
-from msgspec import Struct
 
 from halo_forge.models.messages import Message, Reply, Tool, ToolCall
 from halo_forge.models.wire.responses import call_item
 from halo_forge.models.wire.served import base
-from halo_forge.models.wire.served.base import MODEL, Fault, Incoming, Part
+from halo_forge.models.wire.served.base import MODEL, Format, Incoming, ToolChoice, full_name
 from halo_forge.models.wire.served.chat import error_fields
+from halo_forge.models.wire.served.reading import Fault, Part, RequestReader, Shape, text_of
 from halo_forge.types import FinishReason, JSONObject
 
 _INPUT = "input"
@@ -27,43 +25,55 @@ _CALLS = ("function_call", "custom_tool_call")
 _RESULTS = ("function_call_output", "custom_tool_call_output")
 
 
-class _Item(Struct):
-    """An item of any type."""
-
-    type: str = "message"
-    role: str = ""
-    content: str | list[Part] | None = None
-    summary: list[Part] | None = None
-    call_id: str | None = None
-    namespace: str | None = None
-    name: str = ""
-    arguments: str | JSONObject | None = None
-    input: str = ""
-    output: str | list[Part] | None = None
-
-
-class _Grammar(Struct):
+class _Grammar(Shape):
+    type: str = ""
+    syntax: str = ""
     definition: str = ""
 
 
-class _Tool(Struct):
-    """A tool of any type, or a namespace of tools."""
+class _Tool(Shape):
+    """A tool, or a namespace of tools."""
+
+    KIND = "tool"
+    TYPES = ("function", "custom", "namespace")
 
     type: str
     name: str = ""
     description: str | None = None
     parameters: JSONObject | None = None
     format: _Grammar | None = None
-    tools: list[_Tool] = []
+    tools: tuple[_Tool, ...] = ()
 
 
-class _Request(Struct):
+class _Item(Shape):
+    KIND = "item"
+    TYPES = ("message", "agent_message", "additional_tools", "reasoning", *_CALLS, *_RESULTS)
+
+    type: str = "message"
+    role: str = ""
+    content: str | list[Part] | None = None
+    summary: list[Part] | None = None
+    call_id: str = ""
+    namespace: str | None = None
+    name: str = ""
+    arguments: str | JSONObject | None = None
+    input: str = ""
+    output: str | list[Part] | None = None
+    tools: tuple[_Tool, ...] = ()
+
+
+class _Text(Shape):
+    format: Format | None = None
+
+
+class _Request(Shape):
     input: str | list[_Item]
-    instructions: str | None = None
-    tools: list[_Tool] | None = None
-    tool_choice: str | JSONObject | None = None
+    instructions: str = ""
+    tools: tuple[_Tool, ...] = ()
+    tool_choice: str | ToolChoice | None = None
+    text: _Text | None = None
     previous_response_id: str | None = None
-    stream: bool | None = None
+    stream: bool = False
 
 
 class ResponsesApi:
@@ -77,19 +87,29 @@ class ResponsesApi:
         self._has_started = False
 
     def read(self, body: bytes) -> Incoming:
-        request = base.decoded(body, _Request)
+        reader = RequestReader()
+        request = reader.request(body, _Request)
         if request.previous_response_id:
             raise Fault(400, "no response is stored; send the whole conversation instead of previous_response_id")
-        for entry in () if request.tool_choice == "none" else request.tools or ():
-            namespace, tools = (entry.name, entry.tools) if entry.type == "namespace" else (None, [entry])
-            known = (tool for tool in tools if tool.type in ("function", "custom"))
-            self._tools |= {_full_name(namespace, tool.name): (namespace, tool) for tool in known}
         items = [_Item(role="user", content=request.input)] if isinstance(request.input, str) else request.input
-        return Incoming(
-            base.with_one_system_message([Message("system", request.instructions or ""), *_messages(items)]),
-            tuple(_function(name, tool) for name, (_, tool) in self._tools.items()),
-            is_streamed=bool(request.stream),
+        self._add_tools([*request.tools, *(tool for item in items for tool in item.tools)], None)
+        turns = (item for item in items if item.type != "additional_tools")
+        return base.incoming(
+            reader,
+            [Message("system", request.instructions), *_messages(turns, reader)],
+            (_function(name, tool) for name, (_, tool) in self._tools.items()),
+            request.tool_choice,
+            (request.text or _Text()).format,
+            (),
+            request.stream,
         )
+
+    def _add_tools(self, tools: Iterable[_Tool], namespace: str | None) -> None:
+        for tool in tools:
+            if tool.type == "namespace":
+                self._add_tools(tool.tools, full_name(namespace, tool.name))
+            else:
+                self._tools[full_name(namespace, tool.name)] = (namespace, tool)
 
     def whole(self, outcome: Reply | Fault) -> JSONObject:
         if isinstance(outcome, Fault):
@@ -104,8 +124,10 @@ class ResponsesApi:
 
     def last_events(self, outcome: Reply | Fault) -> bytes:
         if isinstance(outcome, Fault):
-            failed = {**self._response("failed"), **self.whole(outcome)}
-            return self._stream([{"type": "response.failed", "response": failed}])
+            # The event "error" may have any code, but the official client knows only a few for a failed response.
+            error = error_fields(outcome)
+            failed = {**self._response("failed"), "error": {**error, "code": "invalid_prompt"}}
+            return self._stream([{**error, "type": "error"}, {"type": "response.failed", "response": failed}])
         response = self.whole(outcome)
         events = [event for index, item in enumerate(response["output"]) for event in _item_events(index, item)]
         return self._stream([*events, {"type": f"response.{response['status']}", "response": response}])
@@ -142,10 +164,6 @@ class ResponsesApi:
         return {**item, "name": tool.name, **({} if namespace is None else {"namespace": namespace})}
 
 
-def _full_name(namespace: str | None, name: str) -> str:
-    return f"{namespace}__{name}" if namespace else name
-
-
 def _function(name: str, tool: _Tool) -> Tool:
     if tool.type == "function":
         return base.tool_of(name, tool.description, tool.parameters)
@@ -155,35 +173,35 @@ def _function(name: str, tool: _Tool) -> Tool:
     return Tool(name, description, _TAKES_TEXT)
 
 
-def _messages(items: Iterable[_Item]) -> Iterator[Message]:
-    """The items of one reply become one message. Items of the service's own tools are left out."""
+def _messages(items: Iterable[_Item], reader: RequestReader) -> Iterator[Message]:
+    """The items of one reply become one message."""
     for is_reply, group in itertools.groupby(items, _is_of_reply):
         if is_reply:
-            yield _reply_message(list(group))
+            yield _reply_message(list(group), reader)
             continue
         for item in group:
             if item.type in _RESULTS:
-                yield Message("tool", base.text_of(item.output), tool_call_id=item.call_id or "")
-            elif item.type == "message" and item.role in base.ROLES:
-                yield Message(base.ROLES[item.role], base.text_of(item.content))
-            elif item.type == "message":
-                raise Fault(400, f"there is no role {item.role[:50]!r}")
+                yield Message("tool", text_of(item.output), tool_call_id=item.call_id)
+            elif item.type == "agent_message":
+                yield Message("user", text_of(item.content))
+            else:
+                yield Message(base.role_of(item.role, reader), text_of(item.content))
 
 
 def _is_of_reply(item: _Item) -> bool:
-    return item.type in ("reasoning", *_CALLS) or item.role == "assistant"
+    return item.type in ("reasoning", *_CALLS) or (item.type, item.role) == ("message", "assistant")
 
 
-def _reply_message(items: list[_Item]) -> Message:
-    texts = (base.text_of(item.content) for item in items if item.type == "message")
-    thoughts = (base.text_of(item.content or item.summary) for item in items if item.type == "reasoning")
-    calls = tuple(_call(item) for item in items if item.type in _CALLS)
+def _reply_message(items: list[_Item], reader: RequestReader) -> Message:
+    texts = (text_of(item.content) for item in items if item.type == "message")
+    thoughts = (text_of(item.content or item.summary) for item in items if item.type == "reasoning")
+    calls = tuple(_call(item, reader) for item in items if item.type in _CALLS)
     return Message("assistant", "\n".join(texts), calls, echo=base.thinking_echo("\n".join(thoughts)))
 
 
-def _call(item: _Item) -> ToolCall:
-    call = ToolCall(item.call_id or "", _full_name(item.namespace, item.name), base.arguments_of(item.arguments))
-    return replace(call, arguments={_INPUT: item.input}) if item.type == "custom_tool_call" else call
+def _call(item: _Item, reader: RequestReader) -> ToolCall:
+    arguments = {_INPUT: item.input} if item.type == "custom_tool_call" else reader.arguments(item.arguments)
+    return ToolCall(item.call_id, full_name(item.namespace, item.name), arguments)
 
 
 def _item_events(index: int, item: JSONObject) -> Iterator[JSONObject]:
@@ -211,7 +229,10 @@ def _usage(reply: Reply) -> JSONObject:
     prompt, completion = reply.prompt_tokens or 0, reply.n_tokens or 0
     return {
         "input_tokens": prompt,
-        "input_tokens_details": {"cached_tokens": reply.cached_tokens or 0},
+        "input_tokens_details": {
+            "cached_tokens": reply.cached_tokens or 0,
+            "cache_write_tokens": reply.cache_write_tokens or 0,
+        },
         "output_tokens": completion,
         "output_tokens_details": {"reasoning_tokens": reply.think_tokens or 0},
         "total_tokens": prompt + completion,

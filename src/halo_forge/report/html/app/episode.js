@@ -87,7 +87,7 @@ function referenceColumn(stored, language) {
 }
 
 function stepsColumn({ model, answer }, stored, language) {
-  const { system, task: request, steps, firstSteps } = answer.episode;
+  const { system, task: request, steps, firstSteps, hasProgram, warnings = [] } = answer.episode;
   const once = (name, content, draw) => {
     const key = `${model}/${answer.index}/${name}`;
     const state = JSON.stringify([content, wanted.text]);
@@ -95,10 +95,12 @@ function stepsColumn({ model, answer }, stored, language) {
     return drawnSteps.get(key).element;
   };
   // The first two messages are stored when the episode ends. Until then, the problem's prompt stands in for them.
-  const start = once("start", request, () => make("li", { class: "start" },
-    system ? folded("System message", system) : "",
+  const start = once("start", [request, system], () => make("li", { class: "start" },
+    system && !hasProgram ? folded("System message", system) : "",
     request ? folded("Task", request) : stored ? promptPart(stored, language, false) : "",
-    ...(stored ? testParts(stored, language) : [])));
+    system && hasProgram ? folded("The program's system message", system) : "",
+    ...(stored ? testParts(stored, language) : []),
+    ...warnings.map((warning) => make("p", { class: "note" }, ...visible(warning)))));
   const drawn = steps.map((step, at) => {
     const tags = Object.keys(firstSteps).filter((fact) => firstSteps[fact] === at + 1);
     const isRunning = answer.letter === "P" && at === steps.length - 1 && step.calls.some((call) => call.output === null);

@@ -1,0 +1,219 @@
+"""Reads the JSON of one untrusted request, within limits, and keeps a list of what it does not understand.
+
+Each API describes what it reads as `Shape` classes. Any other field or type is either on one of the lists here, which
+the manual repeats, or it is reported. So a new version of an API can lose nothing in silence.
+"""
+
+from __future__ import annotations
+
+import functools
+import json
+import math
+import re
+import typing
+from collections.abc import Mapping, Sequence
+from typing import Any, ClassVar, NamedTuple, TypeVar
+
+import msgspec
+
+from halo_forge._util.json_size import count_values, is_deeper
+from halo_forge.errors import quote
+from halo_forge.models.messages import encodable
+from halo_forge.types import JSONObject
+
+MAX_VALUES = 200_000
+MAX_DEPTH = 64  # far deeper values would overflow the stack of whatever encodes them
+MAX_UNKNOWN = 20  # names that are reported
+
+IGNORED_FIELDS: Mapping[str, str] = {
+    "the run's settings apply": (
+        "model max_tokens max_completion_tokens max_output_tokens temperature top_p top_k min_p seed frequency_penalty "
+        "presence_penalty repetition_penalty logit_bias reasoning reasoning_effort thinking enable_thinking effort "
+        "verbosity chat_template_kwargs task_budget"
+    ),
+    "accounts, caches and delivery": (
+        "user metadata client_metadata safety_identifier service_tier speed inference_geo store include stream_options "
+        "cache_control prompt_cache_key prompt_cache_retention prompt_cache_options prediction eager_input_streaming "
+        "logprobs top_logprobs"
+    ),
+    "the model gets the whole conversation and all tools, and may call several": (
+        "truncation context_management defer_loading parallel_tool_calls disable_parallel_tool_use strict "
+        "output_schema allowed_callers web_search_options"
+    ),
+    "labels of earlier messages": (
+        "id index name status phase author recipient signature encrypted_content annotations citations is_error "
+        "provider_specific_fields parsed parsed_arguments parsed_output"
+    ),
+}
+"""The fields that change nothing, wherever a `Shape` does not read them, by the reason."""
+HOSTED_TOOLS = ("web_search", "web_fetch", "file_search", "code_interpreter", "code_execution", "image_generation")
+"""The starts of the types of tools that a service runs itself. They are left out."""
+MEDIA = ("image", "image_url", "input_image", "input_audio", "file", "input_file", "document")
+"""The types of parts that a note replaces."""
+
+_IGNORED = frozenset(" ".join(IGNORED_FIELDS.values()).split())
+_LEFT_OUT = {"type": "text", "text": "[A part that is not text was left out.]"}
+_SURROGATE = re.compile(rb"\\u[dD][89a-fA-F]")
+_Shape = TypeVar("_Shape", bound="Shape")
+
+
+class Fault(Exception):
+    """A request gets an error with this HTTP status instead of a reply."""
+
+    def __init__(self, status: int, message: str) -> None:
+        super().__init__(message)
+        self.status = status
+
+
+class Unknown(NamedTuple):
+    """Something in a request that the model does not get. Its `kind` is ``field``, ``tool``, ``item`` or the like."""
+
+    kind: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"the {self.kind} {quote(self.name)}"
+
+
+class Shape(msgspec.Struct):
+    """An object of a request.
+
+    Attributes:
+        KIND: what to call it in a message.
+        TYPES: the values of its field ``type`` that are understood; empty if it has no such field.
+    """
+
+    KIND: ClassVar[str] = ""
+    TYPES: ClassVar[tuple[str, ...]] = ()
+
+
+class Part(Shape):
+    """A part of a message's content. A search for tools has parts with a `tool_name` as its result."""
+
+    KIND = "part"
+    TYPES: ClassVar[tuple[str, ...]] = ("text", "refusal", "tool_reference", "encrypted_content")
+
+    type: str = "text"
+    text: str | None = None
+    refusal: str | None = None
+    tool_name: str | None = None
+    encrypted_content: str | None = None  # only a service could encrypt it, so a program has put plain text there
+
+    @property
+    def shown(self) -> str:
+        if self.tool_name is not None:
+            return f"The tool {self.tool_name} is now available.\n"
+        return self.text or self.refusal or self.encrypted_content or ""
+
+
+def text_of(content: str | Sequence[Part] | None, separator: str = "\n") -> str:
+    """The text of a message's content."""
+    if content is None or isinstance(content, str):
+        return content or ""
+    return separator.join(part.shown for part in content)
+
+
+class RequestReader:
+    """Reads one request. Its methods raise `Fault` if the request is not valid, or is past a limit.
+
+    Attributes:
+        values: how many JSON values it has read.
+    """
+
+    def __init__(self) -> None:
+        self.values = 0
+        self._unknown: dict[Unknown, None] = {}
+
+    @property
+    def unknown(self) -> tuple[Unknown, ...]:
+        """What was not understood."""
+        return tuple(self._unknown)
+
+    def report(self, kind: str, name: str) -> None:
+        """Note something that is not understood."""
+        if len(self._unknown) < MAX_UNKNOWN:
+            self._unknown[Unknown(kind, name[:100])] = None
+
+    def request(self, body: bytes, shape: type[_Shape]) -> _Shape:
+        """The request's JSON as `shape`."""
+        try:
+            return msgspec.convert(self._understood(self._json(body), shape), shape)
+        except ValueError as error:
+            raise Fault(400, f"the request is not valid: {error}") from None
+
+    def arguments(self, given: str | JSONObject | None) -> JSONObject:
+        """The arguments of an earlier call, which may be JSON text. Any other text becomes the only argument."""
+        if not isinstance(given, str):
+            return given or {}
+        try:
+            found = self._json(given.encode() or b"{}")
+        except ValueError:
+            found = None
+        return found if isinstance(found, dict) else {"input": given}
+
+    def _json(self, text: bytes) -> Any:
+        self.values += count_values(text, MAX_VALUES)
+        if self.values > MAX_VALUES:
+            raise Fault(413, f"a request may have {MAX_VALUES:,} JSON values at most")
+        too_deep = Fault(400, f"the request is nested more than {MAX_DEPTH} levels deep")
+        try:
+            value = _parsed(text)
+        except RecursionError:
+            raise too_deep from None
+        if is_deeper(value, MAX_DEPTH):
+            raise too_deep
+        return value
+
+    def _understood(self, value: Any, shape: type[Shape]) -> Any:
+        """An object, or a list of them, without those of unknown types. Whatever is lost is reported."""
+        if isinstance(value, list):
+            return [kept for one in value if (kept := self._understood(one, shape)) is not None]
+        if not isinstance(value, dict):
+            return value
+        kind = value.get("type")
+        if shape.TYPES and isinstance(kind, str) and kind not in shape.TYPES:
+            return self._of_other_type(value, kind, shape)
+        inner = _inner_shapes(shape)
+        for name, field in value.items():
+            if name not in inner and name not in _IGNORED and field not in (None, False, "", [], {}):
+                self.report("field", name)
+        return {
+            name: field if (own := inner[name]) is None else self._understood(field, own)
+            for name, field in value.items()
+            if name in inner and field is not None
+        }
+
+    def _of_other_type(self, value: JSONObject, kind: str, shape: type[Shape]) -> JSONObject | None:
+        is_part = issubclass(shape, Part)
+        if is_part and isinstance(value.get("text"), str):  # such as input_text
+            return {"type": "text", "text": value["text"]}
+        is_listed = kind in MEDIA if is_part else shape.KIND == "tool" and kind.startswith(HOSTED_TOOLS)
+        if not is_listed:
+            self.report(shape.KIND, kind)
+        return _LEFT_OUT if is_part else None
+
+
+def _parsed(text: bytes) -> Any:
+    """A JSON value that can be sent on and stored: without lone surrogates, and with finite numbers."""
+    try:
+        return msgspec.json.decode(text)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        value = json.loads(text.decode(errors="replace"), parse_constant=str, parse_float=_finite)
+    # JavaScript writes a lone surrogate if it cuts a text within an emoji.
+    return encodable(value) if _SURROGATE.search(text) else value
+
+
+def _finite(text: str) -> float | str:
+    return number if math.isfinite(number := float(text)) else text
+
+
+@functools.cache
+def _inner_shapes(shape: type[Shape]) -> dict[str, type[Shape] | None]:
+    """The fields of a shape, each with the shape that it holds, if it holds one."""
+    return {field.name: _shape_in(field.type) for field in msgspec.structs.fields(shape)}
+
+
+def _shape_in(annotation: Any) -> type[Shape] | None:
+    if typing.get_origin(annotation) is None and isinstance(annotation, type) and issubclass(annotation, Shape):
+        return annotation
+    return next(filter(None, map(_shape_in, typing.get_args(annotation))), None)

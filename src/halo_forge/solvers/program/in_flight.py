@@ -1,0 +1,63 @@
+"""Limits the memory that the open requests of all episodes take in halo-forge's own process, outside the sandbox.
+
+Each episode has some room of its own, so that no other episode can keep its ordinary requests out. Larger requests
+also take from what the whole run shares.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections import Counter
+from http import HTTPStatus
+
+from halo_forge.models.wire.served.reading import Fault
+
+_MB = 1024 * 1024
+OWN_BYTES, EPISODE_BYTES, SHARED_BYTES = 4 * _MB, 24 * _MB, 32 * _MB
+
+
+class InFlight:
+    """The bytes of the open requests of one run. Safe to use from several threads at once."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._by_episode = Counter[object]()
+
+    def change(self, episode: object, amount: int) -> None:
+        """Add bytes of an episode, or remove them. Raises `Fault` if they don't fit."""
+        with self._lock:
+            before = self._by_episode[episode]
+            after = before + amount
+            if after > EPISODE_BYTES:
+                raise _too_much("an episode", EPISODE_BYTES)
+            others = (used for one, used in self._by_episode.items() if one is not episode)
+            if sum(max(0, used - OWN_BYTES) for used in (after, *others)) > SHARED_BYTES:
+                raise _too_much("all episodes", SHARED_BYTES)
+            self._by_episode[episode] = after
+            if not after:
+                del self._by_episode[episode]
+
+
+class Claim:
+    """The bytes of one request."""
+
+    def __init__(self, in_flight: InFlight, episode: object) -> None:
+        self._in_flight = in_flight
+        self._episode = episode
+        self._size = 0
+
+    def grow_to(self, size: int) -> None:
+        """Make room for `size` bytes. Raises `Fault` if there is none."""
+        if size > self._size:
+            self._in_flight.change(self._episode, size - self._size)
+            self._size = size
+
+    def release(self) -> None:
+        """Give the room back."""
+        self._in_flight.change(self._episode, -self._size)
+        self._size = 0
+
+
+def _too_much(whose: str, most: int) -> Fault:
+    message = f"the open requests of {whose} may have {most // _MB} MB together; try again"
+    return Fault(HTTPStatus.TOO_MANY_REQUESTS, message)

@@ -1,0 +1,105 @@
+"""Infers which of a program's requests belong to its main conversation. No API says so.
+
+The evidence is which of the model's earlier replies a request has. A label affects how a step is shown, whether it is
+learned, its cache slot and the episode's ending. It never affects what the model gets, or what is stored of that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from halo_forge.episode import SideStepKind, Step
+from halo_forge.models.messages import Message
+from halo_forge.models.wire.served.base import Incoming
+
+# A summary is recognised by one of its last lines, because programs cut and reword its start.
+_SUMMARY_LINES, _TELLING_CHARACTERS = 20, 20
+
+
+class MainConversation:
+    """Follows the main conversation from its `first` request. `steps` is the episode's list, which keeps growing."""
+
+    def __init__(self, first: Incoming, task: str, steps: Sequence[Step]) -> None:
+        self.first = first
+        self._task = task.strip()
+        self._steps = steps
+        self._history: set[int] = set()  # the replies that its next request should have
+
+    @property
+    def last_step(self) -> Step | None:
+        """Its latest step."""
+        return next((step for step in reversed(self._steps) if step.aside is None), None)
+
+    @property
+    def is_running_a_call(self) -> bool:
+        """Whether a call of its latest step has no result yet."""
+        return (last := self.last_step) is not None and any(call.output is None for call in last.calls)
+
+    def add_reply(self, number: int) -> None:
+        """Note a step of it that has calls."""
+        self._history.add(number)
+
+    def add_request(self, known: Sequence[int]) -> None:
+        """Note a request of it that has the replies with the numbers `known`."""
+        self._history = {number for number in known if self._steps[number].aside is None}
+
+    def summaries_in(self, incoming: Incoming, known: Sequence[int]) -> list[int]:
+        """The latest replies that a request has in place of the earlier turns. It then continues the conversation."""
+        if self._history <= set(known) or not self._has_all_tools(incoming):
+            return []
+        told = text_of(incoming.messages, "user", "assistant")
+        later = range(max(self._history) + 1, len(self._steps))
+        quoted = [number for number in later if _is_quoted(self._steps[number], told)]
+        if self.first.tools:
+            return quoted
+        # Without tools, every reply is quoted, and a program may just have dropped the oldest ones.
+        return [number for number in quoted if self._steps[number].aside is not None]
+
+    def is_continued_by(self, incoming: Incoming, known: Sequence[int]) -> bool:
+        """Whether a request without a summary belongs to it, given that it has the replies with the numbers `known`."""
+        if bool(incoming.tools) != bool(self.first.tools):
+            return False
+        if known:
+            return self._steps[known[-1]].aside is not SideStepKind.SIDE
+        if self._is_delegated(incoming):
+            return False
+        # Without tools, a program may send each question on its own.
+        roles = ("system", "user") if self.first.tools else ("system",)
+        if text_of(incoming.messages, *roles).startswith(text_of(self.first.messages, *roles)):
+            return True
+        return self._has_all_tools(incoming) and self._starts_again(incoming)
+
+    def _has_all_tools(self, incoming: Incoming) -> bool:
+        """A subagent usually has fewer."""
+        return {tool.name for tool in incoming.tools} >= {tool.name for tool in self.first.tools}
+
+    def _starts_again(self, incoming: Incoming) -> bool:
+        """Whether a request with another opening follows a cut reply, or has the task while no call is running."""
+        if (last := self.last_step) is not None and last.is_cut and not self._history:
+            return True
+        has_task = bool(self._task) and self._task in text_of(incoming.messages, "system", "user")
+        return bool(self.first.tools) and has_task and not self.is_running_a_call
+
+    def _is_delegated(self, incoming: Incoming) -> bool:
+        """Whether the last message has what the model gave to a tool other than the shell, as a subagent's task has."""
+        asked = incoming.messages[-1].content
+        opening = text_of(self.first.messages, "system", "user")
+        return any(text in asked and text not in opening for text in self._texts_in_calls())
+
+    def _texts_in_calls(self) -> Iterator[str]:
+        calls = (call for number in self._history for call in self._steps[number].calls if not call.is_command)
+        texts = (value.strip() for call in calls for value in call.tool_arguments.values() if isinstance(value, str))
+        return (text for text in texts if len(text) >= _TELLING_CHARACTERS and " " in text)
+
+
+def text_of(messages: Sequence[Message], *roles: str) -> str:
+    """The texts of the messages that have one of these roles."""
+    return "\n\n".join(message.content for message in messages if message.role in roles)
+
+
+def _is_quoted(step: Step, text: str) -> bool:
+    said = step.text.strip()
+    if step.calls or not said:
+        return False
+    lines = [line for line in map(str.strip, said.splitlines()) if len(line) >= _TELLING_CHARACTERS]
+    return any(line in text for line in (said, *lines[-_SUMMARY_LINES:]))

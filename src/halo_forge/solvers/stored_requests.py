@@ -1,0 +1,203 @@
+"""Stores what the model was sent in each step of an agent program, and rebuilds it exactly.
+
+Every request repeats most of an earlier one. So it is stored as copies from earlier requests, and only what is new
+takes room. That also holds within a long message that replaces a similar one, as in a program that keeps its whole
+history in one message. Nothing here depends on which conversation is the main one.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple, TypeVar
+
+import msgspec
+
+from halo_forge.episode import Piece, Step, StoredRequest
+from halo_forge.errors import SampleFileError
+from halo_forge.models.messages import Message, Tool, ToolCall
+from halo_forge.types import JSONObject
+
+_BLOCK = 64  # characters; a shorter repetition within a text is not worth a copy
+_LONG_TEXT = 4 * _BLOCK
+_RECENT_REQUESTS = 4  # whose texts are kept, so that parts of them can be copied
+_Entry = TypeVar("_Entry", Message, Tool)
+_TextCopy = tuple[int, int, int, int]
+
+
+class SentRequest(NamedTuple):
+    """The messages and the tools that the model got."""
+
+    messages: tuple[Message, ...]
+    tools: tuple[Tool, ...]
+
+
+class RequestWriter:
+    """Stores the requests of one episode. `add` has to be called once for each step, in their order."""
+
+    def __init__(self) -> None:
+        self._messages = _Lists()
+        self._tools = _Lists()
+        self._recent: deque[tuple[int, Sequence[Message]]] = deque(maxlen=_RECENT_REQUESTS)
+
+    def add(self, request: SentRequest) -> StoredRequest:
+        """The next step's request, as it is stored."""
+        step = self._messages.count
+        pieces = self._messages.add(list(map(message_fields, request.messages)))
+        replaced = _Texts(self._replaced_texts(request.messages))
+        self._recent.append((step, request.messages))
+        tools = self._tools.add(list(map(msgspec.to_builtins, request.tools)))
+        return StoredRequest(tuple(map(replaced.shortened, pieces)), tuple(tools))
+
+    def _replaced_texts(self, messages: Sequence[Message]) -> Iterator[tuple[int, int, str]]:
+        """The step, the position and the text of each long message that recent requests have, and this one lacks."""
+        seen = {message.content for message in messages}
+        for step, earlier in reversed(self._recent):
+            for position, message in enumerate(earlier):
+                if len(message.content) >= _LONG_TEXT and message.content not in seen:
+                    seen.add(message.content)
+                    yield step, position, message.content
+
+
+class _Lists:
+    """The messages, or the tools, of all requests so far. It keeps only a number for each distinct one."""
+
+    def __init__(self) -> None:
+        self._numbers: dict[bytes, int] = {}
+        self._lists: list[list[int]] = []
+        self._places: dict[int, tuple[int, int]] = {}  # the latest step that has an entry, and its first position there
+
+    @property
+    def count(self) -> int:
+        return len(self._lists)
+
+    def add(self, entries: Sequence[JSONObject]) -> list[Piece]:
+        digests = (hashlib.sha256(json.dumps(entry).encode()).digest() for entry in entries)
+        numbers = [self._numbers.setdefault(digest, len(self._numbers)) for digest in digests]
+        pieces: list[Piece] = []
+        for entry, number in zip(entries, numbers, strict=True):
+            if pieces and (longer := self._extended(pieces[-1], number)) is not None:
+                pieces[-1] = longer
+            elif number in self._places:
+                step, position = self._places[number]
+                pieces.append(Piece(copy=(step, position, position + 1)))
+            else:
+                pieces.append(Piece(new=entry))
+        self._places |= {number: (self.count, at) for at, number in reversed(list(enumerate(numbers)))}
+        self._lists.append(numbers)
+        return pieces
+
+    def _extended(self, piece: Piece, number: int) -> Piece | None:
+        """A copy with one more entry, if that is the one with this `number`."""
+        if piece.copy is None:
+            return None
+        step, start, end = piece.copy
+        return Piece(copy=(step, start, end + 1)) if self._lists[step][end : end + 1] == [number] else None
+
+
+class _Texts:
+    """Finds the parts of a text that earlier messages have, as rsync does."""
+
+    def __init__(self, texts: Iterable[tuple[int, int, str]]) -> None:
+        self._blocks: dict[str, tuple[int, int, str, int]] = {}
+        for step, position, text in texts:
+            for start in range(0, len(text) - _BLOCK + 1, _BLOCK):
+                self._blocks.setdefault(text[start : start + _BLOCK], (step, position, text, start))
+
+    def shortened(self, piece: Piece) -> Piece:
+        """A new message with copies in place of its content, if they make up most of it."""
+        if piece.new is None or len(content := piece.new["content"]) < _LONG_TEXT or not self._blocks:
+            return piece
+        parts = tuple(part for part in self._parts(content) if part)
+        if 2 * sum(len(part) for part in parts if isinstance(part, str)) > len(content):
+            return piece
+        return Piece(new={name: value for name, value in piece.new.items() if name != "content"}, text=parts)
+
+    def _parts(self, text: str) -> Iterator[str | _TextCopy]:
+        done = at = 0
+        while at + _BLOCK <= len(text):
+            if (found := self._blocks.get(text[at : at + _BLOCK])) is None:
+                at += 1
+                continue
+            step, position, source, start = found
+            length = _BLOCK
+            for stride in (_BLOCK, 1):
+                while (more := text[at + length : at + length + stride]) and source.startswith(more, start + length):
+                    length += len(more)
+            yield text[done:at]
+            yield step, position, start, start + length
+            done = at = at + length
+        yield text[done:]
+
+
+def message_fields(message: Message) -> JSONObject:
+    """A message as it is stored."""
+    calls = [_known(id=one.id, name=one.name, arguments=one.arguments, echo=one.echo) for one in message.tool_calls]
+    text = {"role": message.role, "content": message.content}
+    return text | _known(tool_calls=calls or None, tool_call_id=message.tool_call_id, echo=message.echo)
+
+
+def _known(**fields: object) -> JSONObject:
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def new_texts(stored: StoredRequest) -> dict[int, str]:
+    """By their positions, the texts of the messages that no earlier request has. ``[…]`` stands for a copied part."""
+    texts, position = {}, 0
+    for piece in stored.messages:
+        if piece.new is not None:
+            parts = (part if isinstance(part, str) else "[…]" for part in piece.text)
+            texts[position] = piece.new.get("content", "".join(parts))
+        position += 1 if piece.copy is None else piece.copy[2] - piece.copy[1]
+    return texts
+
+
+def rebuilt_requests(steps: Sequence[Step]) -> list[SentRequest]:
+    """What the model was sent in each step of an episode that `has_requests`.
+
+    Raises:
+        SampleFileError: the stored requests are damaged.
+    """
+    messages: list[tuple[Message, ...]] = []
+    tools: list[tuple[Tool, ...]] = []
+    for number, step in enumerate(steps, 1):
+        try:
+            if step.request is None:
+                raise ValueError("it is missing")
+            pieces = [_with_content(piece, messages) for piece in step.request.messages]
+            messages.append(tuple(_entries(pieces, messages, Message)))
+            tools.append(tuple(_entries(step.request.tools, tools, Tool)))
+        except (LookupError, ValueError) as error:
+            raise SampleFileError(f"the stored request of an episode's step {number} is damaged: {error}") from None
+    return list(map(SentRequest, messages, tools))
+
+
+def _with_content(piece: Piece, earlier: Sequence[Sequence[Message]]) -> Piece:
+    if piece.new is None or not piece.text:
+        return piece
+    parts = (one if isinstance(one, str) else earlier[one[0]][one[1]].content[one[2] : one[3]] for one in piece.text)
+    return replace(piece, new={**piece.new, "content": "".join(parts)})
+
+
+def _entries(pieces: Iterable[Piece], earlier: Sequence[Sequence[_Entry]], kind: type[_Entry]) -> Iterator[_Entry]:
+    for piece in pieces:
+        if piece.copy is None:
+            yield msgspec.convert(piece.new, kind)
+        else:
+            step, start, end = piece.copy
+            yield from (earlier[step][position] for position in range(start, end))
+
+
+def reply_of(step: Step) -> Message:
+    """A step's reply as a message, without its thinking."""
+    calls = tuple(ToolCall(call.id, call.tool_name, call.tool_arguments) for call in step.calls)
+    return Message("assistant", step.text, calls)
+
+
+def is_reply_of(step: Step, message: Message) -> bool:
+    """Whether a message has the text and the calls of a step's reply."""
+    calls = tuple(replace(call, echo=None) for call in message.tool_calls)
+    return (message.content.strip(), calls) == (step.text.strip(), reply_of(step).tool_calls)
