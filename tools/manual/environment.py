@@ -48,6 +48,9 @@ OF_THE_SYSTEM = {
     "GOMP_SPINCOUNT": "How long a model's idle OpenMP threads spin. halo-forge's default is 100, because threads that "
     "spin for longer stall when a compiler needs one of their CPUs.",
     "OMP_WAIT_POLICY": "If this variable is set, halo-forge does not set `GOMP_SPINCOUNT`.",
+    "TORCH_ROCM_AOTRITON_ENABLE_EXPERIMENTAL": "On a Strix Halo, halo-forge's default is 1, because attention would "
+    "otherwise need memory in the square of the length.",
+    "VLLM_USE_FLASHINFER_SAMPLER": "halo-forge's default is 0, because compiling that sampler takes minutes and nvcc.",
     "CC": "The C compiler that Triton needs on a GPU. halo-forge warns if no C compiler is found.",
     "LD_LIBRARY_PATH": "Passed on to the Python that runs the confined sandbox's monitor.",
     "CARGO_HOME": "Where [tasks from commits](commits.md) find the cached crates; by default `~/.cargo`.",
