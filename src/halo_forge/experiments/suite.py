@@ -41,7 +41,7 @@ class SuiteResult:
 
     Attributes:
         table: models by benchmarks. Its remarks name the `failures`.
-        results: by the names of model and benchmark.
+        results: by the names of model and benchmark. A server without a model's name goes by its address here.
         failures: by the same keys, why a cell has no result, or has samples that could not be judged.
     """
 
@@ -97,7 +97,7 @@ def run_suite(
     table = replace(table, remarks=(*failed, *table.remarks))
     if page is not None:
         write_comparison_page(page, table, listener)
-    return SuiteResult(table, rows, {(names[model], name): why for (model, name), why in failures.items()})
+    return SuiteResult(table, results, failures)
 
 
 def plan_suite(
