@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import tempfile
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -257,7 +258,8 @@ def test_a_compile_error_in_one_of_several_go_packages_is_one(verifier: Verifier
     files |= {f"{name}/{name}_test.go": test.format(name) for name in "ab"}
     command = 'CGO_ENABLED=0 go test -vet=off -json ./... >"$REPORT"'
     project = {"files": files, "editable": "b/b.go", "test": command, "expected_tests": ["m/a.TestN", "m/b.TestN"]}
-    verdict = verdict_of(verifier, project, {"b/b.go": "package b\nconst N = two\n"})
+    problem = replace(read_row({"project": project}), wants_errors=True)
+    verdict = judge(verifier, problem, Sample(problem.id, 0, whole_files({"b/b.go": "package b\nconst N = two\n"})))
     assert (verdict.outcome, verdict.compiled) == (Outcome.COMPILE_ERROR, False)
     assert "b/b.go:2:11: undefined: two" in verdict.errors
     assert '"Action"' not in verdict.detail + verdict.errors
