@@ -8,8 +8,6 @@ import sys
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from halo_forge.version import __version__ as __version__
-
 if TYPE_CHECKING:
     from importlib.machinery import ModuleSpec
 
@@ -34,6 +32,7 @@ if TYPE_CHECKING:
     from halo_forge.plan import DryRun
     from halo_forge.raft.result import TrainingResult
     from halo_forge.result import Result
+    from halo_forge.version import __version__ as __version__
     from halo_forge.workspace import Workspace
 
 __all__ = [
@@ -78,6 +77,8 @@ _MODULES = {
 
 
 def __getattr__(name: str) -> object:
+    if name == "__version__":
+        return import_module("halo_forge.version").__version__
     if name not in __all__:
         raise AttributeError(f"module 'halo_forge' has no attribute {name!r}")
     return getattr(import_module(f"halo_forge.{_MODULES.get(name, 'api')}"), name)
