@@ -51,7 +51,7 @@ class VerdictIndex:
         default_factory=lambda: defaultdict(lambda: (array("q"), array("q")))  # hashes, and their offsets
     )
 
-    def add(self, program: str | None, outcome: str, judge_revision: int, offset: int) -> None:
+    def add(self, program: str | None, outcome: str, offset: int, judge_revision: int = JUDGE_REVISION) -> None:
         """Record that the verdict for `program` is at `offset`. Only the first line for a program counts."""
         if program is None or outcome == Outcome.JUDGE_ERROR or judge_revision != JUDGE_REVISION:
             return
@@ -128,7 +128,7 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
         elif not progress.judged.add_new(key):
             needs_rewrite = True
         else:
-            progress.verdicts.add(line.program, line.outcome, line.judge_revision, offset)
+            progress.verdicts.add(line.program, line.outcome, offset, line.judge_revision)
             on_verdict(key, line.outcome, line.wall_s)
     for _, generated in decode_lines(files.generated, decode_generated):
         if generated is not None:
@@ -206,7 +206,7 @@ def _valid_lines(files: RunFiles, remaining: SampleKeys, verdicts: VerdictIndex)
         if line is None or line.outcome is Outcome.JUDGE_ERROR or (line.problem_id, line.index) not in remaining:
             continue
         remaining.discard((line.problem_id, line.index))
-        verdicts.add(line.program, line.outcome, line.judge_revision, offset)
+        verdicts.add(line.program, line.outcome, offset, line.judge_revision)
         offset += len(raw)
         yield raw
 

@@ -214,7 +214,7 @@ class RunStore:
         with self._writing():
             if sample.key in self._judged:
                 raise ValueError(f"sample {sample.key} has a verdict already")
-            self._verdicts.add(verdict.program, verdict.outcome, judged.judge_revision, self._samples.append(line))
+            self._verdicts.add(verdict.program, verdict.outcome, self._samples.append(line), judged.judge_revision)
             self._judged.add(sample.key)
             self._waiting.discard(sample.key)
 
