@@ -32,7 +32,7 @@ LIMITS = ResourceLimits(cpu_s=1, memory_mb=1, output_bytes=1, file_mb=1, tmp_mb=
 
 @pytest.mark.parametrize("spec", SPECS)
 def test_every_mark_of_a_command_has_a_meaning(spec: CompiledLanguage) -> None:
-    known = {tool.name for tool in spec.tools} | {"source", "main", "heap_mb", "warm", "flags"}
+    known = {tool.name for tool in spec.tools} | {"source", "main", "heap_mb", "warm", "flags", "libraries"}
     words = [*spec.compile, *spec.run, *spec.compile_env.values(), *spec.run_env.values()]
     words += () if spec.warm is None else spec.warm.compile
     marks = {mark for word in words for mark in re.findall(r"\{(.*?)\}", word)}
