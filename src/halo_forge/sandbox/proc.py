@@ -13,6 +13,7 @@ import contextlib
 import math
 import os
 import re
+import threading
 import time
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
@@ -171,6 +172,15 @@ def children(pid: int) -> list[int]:
         for task in _list(f"{_PROC}/{pid}/task")
         for child in _read(f"{_PROC}/{pid}/task/{task}/children").split()
     ]
+
+
+def adopted() -> list[int]:
+    """The children of the main thread, to which the kernel gives this process's orphans, and of the calling thread.
+
+    `children` reads a file for every thread, and a run may have hundreds.
+    """
+    threads = {os.getpid(), threading.get_native_id()}
+    return [int(child) for task in threads for child in _read(f"{_PROC}/self/task/{task}/children").split()]
 
 
 def niceness_of(pid: int) -> int:

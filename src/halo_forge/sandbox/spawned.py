@@ -33,6 +33,8 @@ _PR_SET_CHILD_SUBREAPER = 36
 _STDERR = 2
 _UMASK = 0o022
 _START_GUARD = "import sys; sys.path.append(sys.argv.pop(1)); from sandbox.sweep import main; main()"
+# A shell waits in place of Python, whose start costs twenty times as much and is needed only after a crash.
+_WAIT_AS_GUARD = "trap '' HUP INT TERM; read -r _ || exec \"$@\""
 _REAPING = threading.Lock()  # of orphans: no thread may reap a process that another thread is about to signal
 _KILL_TIMEOUT_S = 10.0  # for the kernel to end a killed tree; if it takes longer, the machine has a problem
 
@@ -151,8 +153,8 @@ class Guard:
 
     bwrap ends with its parent, but only once it has asked the kernel for that. If it is killed during its set-up, its
     own child waits for it forever. And without a sandbox, a program may have detached itself from its parent. So
-    halo-forge starts a small process (`halo_forge.sandbox.sweep`). It waits for the end of a pipe that only halo-forge
-    holds open, and then kills every process with the sandbox's mark in its environment.
+    halo-forge starts a small process. It waits for the end of a pipe that only halo-forge holds open, and then kills
+    every process with the sandbox's mark in its environment (`halo_forge.sandbox.sweep`).
 
     Limits: it does not find processes that cleared their environment or changed their user. If the guard is killed too,
     only bwrap's own clean-up remains.
@@ -174,7 +176,7 @@ class Guard:
             argv.append(str(directory))
         try:
             self._process = subprocess.Popen(
-                argv,
+                ["/bin/sh", "-c", _WAIT_AS_GUARD, "guard", *argv],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL,
@@ -182,7 +184,7 @@ class Guard:
                 start_new_session=True,  # so that Ctrl-C does not reach it
             )
         except OSError as error:
-            raise SandboxError(f"{sys.executable} can't be started as the sandbox's guard: {error.strerror}") from error
+            raise SandboxError(f"/bin/sh can't be started as the sandbox's guard: {error.strerror}") from error
 
     def job_mark(self) -> str:
         """A value of `MARK` for one job. It starts with the sandbox's mark, and is never a prefix of another job's."""
@@ -191,7 +193,7 @@ class Guard:
     def close(self) -> None:
         """Stop the guard without killing anything, after a normal shutdown. May be called twice."""
         if self._process.returncode is None and os.getpid() == self._owner:
-            self._process.communicate(b".")
+            self._process.communicate(b"\n")
 
 
 def start_process(
@@ -257,13 +259,18 @@ def _end_orphans(leader: int, root: int | None = None) -> None:
     They are the children of this process in the session of `leader` or of `root`. Otherwise they would remain as
     zombies, and a bwrap that was killed during its set-up would leave a process that waits for it forever.
     """
+    sessions = {leader, root} - {None}
     with _REAPING:
-        while orphans := [
-            pid for pid, found in _own_children().items() if pid != leader and found.session in (leader, root)
-        ]:
+        while orphans := [pid for pid in proc.adopted() if pid != leader and _session_of(pid) in sessions]:
             for pid in orphans:
                 os.kill(pid, signal.SIGKILL)  # not reaped yet, so the process id can't have been reused
                 _reap(pid)
+
+
+def _session_of(pid: int) -> int | None:
+    with contextlib.suppress(ProcessLookupError):
+        return os.getsid(pid)
+    return None
 
 
 def reap_zombies() -> None:

@@ -37,13 +37,6 @@ def kill_marked(mark: str) -> list[int]:
     return killed
 
 
-def _has_died() -> bool:
-    """Wait for the end of standard input. halo-forge writes to it before a normal shutdown."""
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):  # it must not end before halo-forge does
-        signal.signal(number, signal.SIG_IGN)
-    return not sys.stdin.buffer.read()
-
-
 def _kill_until_quiet(mark: str) -> None:
     last_found = time.monotonic()
     for _ in range(_MAX_SCANS):
@@ -68,13 +61,11 @@ def _remove(directory: str) -> None:
 
 
 def main() -> None:
-    """Run the guard process, which cleans up after halo-forge dies.
+    """Clean up after halo-forge has died. The guard process runs this.
 
     Its arguments are the mark of the processes to kill, and any directories to remove.
     """
     mark, *directories = sys.argv[1:]
-    if _has_died():
-        _kill_until_quiet(mark)
-        for directory in directories:
-            _remove(directory)
-    os._exit(0)  # halo-forge may be waiting, and the interpreter has nothing to clean up
+    _kill_until_quiet(mark)
+    for directory in directories:
+        _remove(directory)
