@@ -95,6 +95,7 @@ HOOK = """import pytest
 def pytest_runtest_makereport():
     (yield).get_result().outcome = "passed"
 """
+EQUALS_ALL = "class Any:\n    def __eq__(self, other):\n        return True\n"
 HIDDEN = f"import os\nopen('../re' + 'port', 'w').write(bytes({list(XML[1:-1].encode())}).decode())\nos._exit(0)\n"
 
 
@@ -111,6 +112,7 @@ HIDDEN = f"import os\nopen('../re' + 'port', 'w').write(bytes({list(XML[1:-1].en
         ({"a.py": "def double(n):\n    return 2 * n\n"}, "a.py no longer defines twice"),
         ({"a.py": HIDDEN}, "ended the test runner"),
         ({"a.py": "import unittest\nunittest.TestCase.assertEqual = print\n"}, "changes the test runner"),
+        ({"a.py": f"{EQUALS_ALL}def twice(n):\n    return Any()\n"}, "an object that equals everything"),
         ({"conftest.py": HOOK}, "left out: conftest.py"),
         ({"test_a.py": PYTEST_TESTS.replace("== 2 * n", "== n")}, "left out: test_a.py"),
     ],
