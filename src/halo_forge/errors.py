@@ -21,6 +21,7 @@
     ├── ChildHung              a child process stopped working; its caller names it in another error
     ├── EngineError            a model engine failed during generation: exit status 3
     ├── JudgeError             a sample could not be judged; becomes Outcome.JUDGE_ERROR
+    │   └── HostLost           the process or machine with an episode's workspace has ended
     └── Cancelled              the user stopped the run: exit status 130
 
 The message of a `UserError` is one line. It says what is wrong, where, and what to type instead. File contents and
@@ -120,6 +121,10 @@ class EngineError(HaloForgeError):
 
 class JudgeError(HaloForgeError):
     """Judging failed for a reason that is not the sample's fault."""
+
+
+class HostLost(JudgeError):
+    """The process or the machine that kept an episode's workspace has ended. Another one may rebuild the workspace."""
 
 
 class Cancelled(HaloForgeError):

@@ -41,6 +41,22 @@ class Typical:
 
 
 @dataclass(frozen=True, slots=True)
+class EpisodePlan:
+    """How many of an agent's episodes are played at once at most, and where.
+
+    Attributes:
+        on_nodes: whether the workspaces are on the nodes of a Ray cluster. Otherwise they are on this machine.
+        others_only_judge: whether the run has a cluster that gets no workspaces.
+        why_fewer: what keeps this machine from playing as many as were asked for, if anything does.
+    """
+
+    at_once: int
+    on_nodes: bool = False
+    others_only_judge: bool = False
+    why_fewer: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class RunPlan:
     """The remaining work of one model on one set of problems.
 
@@ -54,6 +70,7 @@ class RunPlan:
         disk_bytes: roughly the most that the missing samples take on disk.
         max_steps: of an agent's episode.
         typical: for an agent, whose episodes seldom come near the most.
+        episodes: for an agent that has episodes left to play.
         samples_file: where the samples are read from, if no model generates them.
     """
 
@@ -75,6 +92,7 @@ class RunPlan:
     warnings: tuple[str, ...] = ()
     typical: Typical | None = None
     samples_file: str | None = None
+    episodes: EpisodePlan | None = None
 
 
 @dataclass(frozen=True, slots=True)

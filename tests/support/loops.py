@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -10,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.episode import AgentFormat
-from halo_forge.errors import JudgeError
+from halo_forge.errors import HostLost, JudgeError
 from halo_forge.models.base import Engine, GenerationRequest, SamplingSettings, capabilities
 from halo_forge.models.messages import Prompt, Reply, Request, ToolCall
 from halo_forge.models.openai.address import parse_address
@@ -33,15 +34,19 @@ TEXT = own_config(AgentFormat.TEXT)
 class Notebook:
     """A workspace whose commands print themselves, and whose changes are the list of those commands.
 
-    A command that starts with ``false`` fails, and the command ``crash`` breaks the sandbox.
+    A command that starts with ``false`` fails, the command ``crash`` breaks the sandbox, and ``lose N`` loses the
+    first N workspaces.
     """
 
     path: str
+    number: int
     commands: list[str] = field(default_factory=list)
 
     def run(self, command: str) -> CommandResult:
         if command == "crash":
             raise JudgeError("the sandbox broke")
+        if command.startswith("lose ") and self.number < int(command.split()[1]):
+            raise HostLost("the machine is off")
         self.commands.append(command)
         return CommandResult(command.removeprefix("false ").encode(), int(command.startswith("false")))
 
@@ -52,12 +57,15 @@ class Notebook:
 class Notebooks:
     """Gives each episode a `Notebook`."""
 
+    def __init__(self) -> None:
+        self._numbers = itertools.count()
+
     def describe(self, problem: Problem) -> str:
         return problem.prompt
 
     @contextlib.contextmanager
     def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> Iterator[Notebook]:
-        yield Notebook(path)
+        yield Notebook(path, next(self._numbers))
 
 
 @contextlib.contextmanager
@@ -65,7 +73,7 @@ def agent_in(folder: Path, config: AgentConfig = TOOLS, context: int | None = No
     """An agent that keeps its steps in `folder`, and resumes those that are there."""
     settings = AgentSettings(config.format, **{"max_steps": 20, "prompts": config.name, **limits})
     with contextlib.closing(StepLog(folder / "steps.jsonl", lambda key: False)) as log:
-        yield Agent(config, settings, SamplingSettings(), Notebooks(), log, context, threading.Semaphore(4))
+        yield Agent(config, settings, SamplingSettings(), Notebooks(), log, context)
 
 
 def reply(text: str = "", *commands: str, **fields: Any) -> Reply:

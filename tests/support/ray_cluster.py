@@ -62,13 +62,14 @@ class RayCluster:
         process = self.start(str(HALO_FORGE), *words, directory=directory, output=output)
         return Answer(process.wait(timeout_s), "", output.read_text())
 
-    def add_node(self, *options: str, env: Mapping[str, str] | None = None) -> subprocess.Popen[bytes]:
-        """Start a node and return its main process."""
+    def add_node(self, *options: str, env: Mapping[str, str] | None = None, name: str = "") -> subprocess.Popen[bytes]:
+        """Start a node and return its main process. With a `name`, it has that host name."""
         log = self._folder / f"node-{len(self._started)}.log"
         if not options:  # Ray lets no node join without this; its address is given, and the namespace has no route out
             options = (f"--address={ADDRESS}", "--num-cpus=1")
             env = {**(env or {}), "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "1"}
-        process = self.start("ray", "start", *options, *_NODE, output=log, env=env)
+        named = ("unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', name) if name else ()
+        process = self.start(*named, "ray", "start", *options, *_NODE, output=log, env=env)
         until = time.monotonic() + _START_S
         while "Ray runtime started" not in log.read_text():
             assert process.poll() is None, log.read_text()

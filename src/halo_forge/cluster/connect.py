@@ -13,12 +13,9 @@ from halo_forge.cluster.dispatch import Cluster, ClusterVerifier
 from halo_forge.cluster.node import Installation, NodeJob, installed_version
 from halo_forge.cluster.servers import ServerCluster
 from halo_forge.errors import UserError, pip_install
-from halo_forge.models.base import is_url
 from halo_forge.models.openai.address import read_urls
 from halo_forge.problems.base import ProblemSet
 from halo_forge.tasks.opening import OpenJudge
-from halo_forge.types import Language
-from halo_forge.verifiers.config import JudgeConfig
 
 
 def import_ray_nodes() -> ModuleType:
@@ -34,29 +31,29 @@ def import_ray_nodes() -> ModuleType:
 def open_cluster(
     address: str,
     local: OpenJudge,
-    config: JudgeConfig,
-    languages: frozenset[Language],
+    job: NodeJob,
     tools: Mapping[str, str],
     problems: ProblemSet,
     cancel: threading.Event,
+    *,
+    is_ray: bool,
 ) -> Iterator[ClusterVerifier]:
     """Connect to the Ray cluster or the servers at `address`, and yield a verifier that judges on them.
 
     All machines judge with the same settings and tools as this one.
 
     Args:
-        local: the judge on this machine, which was opened with `config`.
-        tools: the versions of its tools for `languages`.
+        local: the judge on this machine, which was opened with the job's configuration.
+        tools: the versions of its tools for the job's languages.
 
     Raises:
         UserError: the cluster cannot be joined, or none of its machines can judge.
     """
     here = Installation(installed_version(), tools, local.packages)
-    job = NodeJob(config, languages)
     by_id = {problem.id: problem for problem in problems.problems}
     with ExitStack() as stack:
         cluster: Cluster
-        if is_url(address) or address.startswith("@"):
+        if not is_ray:
             cluster = ServerCluster(read_urls(address, "--cluster"), job, by_id, here)
         else:
             ray_nodes = import_ray_nodes()

@@ -6,10 +6,12 @@ for the next one. The samples of a lost judge go to the others. Judges that join
 
 from __future__ import annotations
 
+import itertools
 import logging
 import queue
 import threading
 import time
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import CancelledError, Future, InvalidStateError
 from contextlib import suppress
@@ -147,6 +149,7 @@ class ClusterVerifier:
         self._ready: set[RemoteJudge] = set()
         self._suspected_lost: set[RemoteJudge] = set()  # have to answer before they get samples again
         self._is_busy = False  # whether a judge could not start because no CPUs were free
+        self._given_up = Counter[str]()  # judges that did not start because their CPUs were busy, by machine
         self._batch_sizes: dict[RemoteJudge, int] = {}  # as many samples as a judge manages in `_BATCH_S`
         self._judged: dict[str, int] = {}  # samples by machine
         self._warned: dict[str, str] = {}  # machine -> the last warning, because it may have many judges
@@ -214,6 +217,19 @@ class ClusterVerifier:
         finally:
             self._asked.discard(waiting.verdict)
 
+    def usable_judges(self) -> list[RemoteJudge]:
+        """The judges that are ready, and are not suspected to be lost."""
+        with self._changed:
+            return list(self._ready - self._suspected_lost)
+
+    def suspect(self, judge: RemoteJudge, error: JudgeLost) -> None:
+        """Give the machine of a judge that did not answer no more work, until it answers again."""
+        with self._changed:
+            if judge not in self._ready:  # its machine may have a new judge by now
+                return
+            self._suspected_lost |= {other for other in self._ready if other.machine == judge.machine}
+        self._warn(judge, f"was lost ({first_line(error)}); others take over its work")
+
     def _cpu_count(self) -> int:
         with self._changed:
             return sum(judge.cpus for judge in self._ready | self._starting)
@@ -227,8 +243,7 @@ class ClusterVerifier:
                     verdict.cancel()
             elif time.monotonic() - checked_at > _CHECK_EVERY_S:
                 checked_at = time.monotonic()
-                with self._changed:
-                    has_judges = bool(self._ready - self._suspected_lost)
+                has_judges = bool(self.usable_judges())
                 if had_judges and not has_judges:
                     _log.warning("no machine is left to judge; the run waits for one, and Ctrl-C keeps what is judged")
                 had_judges = has_judges
@@ -274,13 +289,11 @@ class ClusterVerifier:
         A failed one is retried later, unless its machine was refused.
         """
         try:
-            self.tiers.add(judge.open())
+            self.tiers.add(self._open_when_free(judge))
         except HaloForgeError as error:
             self._warn(judge, f"is left out: {error}")
             return False
         except ProcessorsBusy:
-            if not (self._ready or self._is_busy):
-                self._warn(judge, "is busy with other work; the run starts when CPUs are free")
             self._is_busy = True
         except Exception as error:
             self._warn(judge, f"cannot judge: {first_line(error)}")
@@ -288,6 +301,22 @@ class ClusterVerifier:
             return True
         judge.close()
         return False
+
+    def _open_when_free(self, judge: RemoteJudge) -> str:
+        """Open a judge, and keep waiting while its machine is busy: a new judge would only start from the beginning.
+
+        It is given up only if the cluster may have other CPUs that are free, and each time later than before.
+        """
+        for waits in itertools.count():
+            with suppress(ProcessorsBusy):
+                return judge.open()
+            if not self._ready:
+                self._warn(judge, "is busy with other work; the run starts when CPUs are free")
+            has_alternatives = self._cpu_count() >= _MAX_CPUS and waits >= self._given_up[judge.machine]
+            if has_alternatives or self._closed.wait(_CHECK_EVERY_S):
+                break
+        self._given_up[judge.machine] += 1
+        raise ProcessorsBusy
 
     def _warn(self, judge: RemoteJudge, what: str) -> None:
         with self._changed:
@@ -322,9 +351,7 @@ class ClusterVerifier:
         except JudgeLost as error:
             if self._closed.is_set() or self._cancel.is_set():
                 return
-            self._warn(judge, f"was lost ({first_line(error)}); others judge what it had")
-            with self._changed:
-                self._suspected_lost |= {other for other in self._ready if other.machine == judge.machine}
+            self.suspect(judge, error)
             self._requeue_lost(batch, judge)
         except JudgeError as error:
             self._fail(batch, str(error))

@@ -1,4 +1,4 @@
-"""The process that judges on a machine of a cluster: an open sandbox and a verifier.
+"""The process that judges on a machine of a cluster: an open sandbox, a verifier, and a host of episodes.
 
 It must not use anything that exists only on the machine that started the run.
 """
@@ -8,17 +8,24 @@ from __future__ import annotations
 import functools
 import hashlib
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
+from halo_forge._util.remote import sendable
 from halo_forge.cluster.dispatch import SampleToJudge
 from halo_forge.dependencies import store
-from halo_forge.errors import HaloForgeError, ToolchainError
-from halo_forge.sandbox.base import Tier
+from halo_forge.errors import HaloForgeError, JudgeError, ToolchainError, quote
+from halo_forge.hosts.host import Host
+from halo_forge.hosts.room import Room, room
+from halo_forge.sandbox.base import ThreadCancel, Tier
 from halo_forge.tasks.opening import open_judge
+from halo_forge.tasks.registry import Tasks
+from halo_forge.tasks.repository.origins import commit_origin
+from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Language, Problem, Verdict
 from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.registry import default_judges
@@ -32,6 +39,7 @@ class NodeJob:
 
     config: JudgeConfig
     languages: frozenset[Language]
+    reserves_cpus: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,21 +79,40 @@ def installed_version() -> str:
 class NodeJudge:
     """Judges batches of samples on one machine of a cluster. Its methods are called remotely, several at a time."""
 
-    def open(self, job: NodeJob, problems: Mapping[str, Problem], threads: int) -> tuple[Installation, Tier]:
-        """Open the sandbox and the verifier, prepare the dependencies, and return the versions and the sandbox tier.
+    def open(self, job: NodeJob, problems: Mapping[str, Problem], threads: int) -> tuple[Installation, Tier, Room]:
+        """Open the sandbox and the verifier, and prepare the dependencies.
+
+        Returns:
+            The versions, the sandbox's tier, and this process's share of the room for episodes.
 
         Raises:
             HaloForgeError: one of them does not work on this machine.
         """
         self._problems = problems
         self._threads = ThreadPoolExecutor(threads)
-        opened = open_judge(job.config)
+        cancel = ThreadCancel()
+        opened = open_judge(job.config, cancel)
         self._verifier = opened.verifier
         tools = dict(self._verifier.prepare(job.languages))
         for dependency in opened.tasks.dependencies(list(problems.values())):
             dependency.prepare()
             tools |= store.versions([dependency])
-        return Installation(installed_version(), tools, opened.packages), opened.sandbox.tier
+        _check_installed_packages(opened.tasks, problems.values())
+        try:
+            self._host = Host(AgentWorkspaces(opened.tasks), cancel)
+            for_episodes = room(threads, memory_share=min(1.0, threads / len(os.sched_getaffinity(0))))
+        except ToolchainError as error:  # it can still judge
+            for_episodes = Room(0, str(error))
+        return Installation(installed_version(), tools, opened.packages), opened.sandbox.tier, for_episodes
+
+    def call_host(self, method: str, key: int, *arguments: Any) -> Any:
+        """Call a method of the `Host`, with a problem's id in place of the problem. An error is returned."""
+        if method == "open":
+            arguments = (self._problems[arguments[0]], *arguments[1:])
+        try:
+            return getattr(self._host, method)(key, *arguments)
+        except Exception as error:  # raised in Ray, it would look like the loss of this process
+            return sendable(error)
 
     def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
         """A verdict for each answer, in order."""
@@ -95,6 +122,30 @@ class NodeJudge:
 
     def ping(self) -> None:
         """Do nothing. A successful call shows that the process is alive."""
+
+
+def _check_installed_packages(tasks: Tasks, problems: Iterable[Problem]) -> None:
+    """Raise `ToolchainError` if tasks from commits fail here, and their packages are not known to be installed.
+
+    The user installs those packages, so no version shows that they are missing. A project may need none, though.
+    """
+    by_origin: dict[tuple[str, str], list[Problem]] = {}
+    for problem in problems:
+        if problem.fault is None and problem.project is not None and (commit := problem.project.commit) is not None:
+            for ecosystem in commit.ecosystems:
+                by_origin.setdefault((commit.origin, ecosystem), []).append(problem)
+    for (key, ecosystem), own in by_origin.items():
+        origin = commit_origin(key)
+        if origin is not None and all(map(os.path.isdir, origin.installed.get(ecosystem, ()))):
+            continue
+        for problem in (own[0], own[-1]):
+            try:
+                tasks.of(problem).check(problem)
+            except JudgeError as error:
+                raise ToolchainError(
+                    f"it has no installed {ecosystem} packages for {quote(problem.id)}, whose reference fails there; "
+                    "install the repository's dependencies on that machine, and repeat data from-repo there"
+                ) from error
 
 
 @dataclass(frozen=True, slots=True)

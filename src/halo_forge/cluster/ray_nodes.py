@@ -4,7 +4,8 @@ Up to four CPUs of a machine share a judge, because one Python process cannot ke
 programs. Ray is not asked to restart or retry anything: it waits 15 seconds to be sure that a machine is gone, while we
 can give that machine's samples to others after one second.
 
-Limits: several runs can share a cluster, but a judge keeps its CPUs until its run ends.
+Limits: several runs can share a cluster, but a judge keeps its CPUs until its run ends. A trainer's judges
+reserve none, because each of its processes has its own.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from typing import Any
 
 import ray
 from ray.exceptions import ActorUnavailableError, GetTimeoutError, RayError, RayTaskError
@@ -24,14 +26,17 @@ from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from halo_forge.cluster.dispatch import BATCHES, JudgeLost, ProcessorsBusy, SampleToJudge
 from halo_forge.cluster.node import Installation, NodeJob, NodeJudge, NodeReport, report
-from halo_forge.errors import HaloForgeError, ToolchainError, UserError, first_line, quote
+from halo_forge.errors import Cancelled, HaloForgeError, ToolchainError, UserError, first_line, quote
+from halo_forge.hosts.placing import COMMANDS_PER_CPU
+from halo_forge.hosts.room import Room
 from halo_forge.types import JSONObject, Problem, Verdict
 
 AUTO = "auto"
 _CPUS_PER_JUDGE = 4
 _CONNECT_S = 10.0
 _REPORT_S = 120.0
-_PLACING_S = 30.0  # for a judge's process to start on free CPUs
+_PLACING_S = 30.0  # after which a judge whose process has not started is called busy
+_POLL_S = 0.1  # how soon an episode notices that it was cancelled
 
 
 @contextmanager
@@ -109,7 +114,7 @@ class RayCluster:
 
 
 class RayJudge:
-    """A `NodeJudge` on one node of the cluster."""
+    """A `NodeJudge` on one node of the cluster, as a `halo_forge.cluster.episodes.HostingJudge`."""
 
     def __init__(
         self,
@@ -123,11 +128,13 @@ class RayJudge:
         self._release = release
         self.machine = group.machine
         self.cpus = group.cpus
+        self.room = Room(0, "it is not open yet")
+        self.turns = threading.Semaphore(COMMANDS_PER_CPU * group.cpus)
         self._opening = (job, problems, group.cpus)
         self._here = here
         options = {
-            "num_cpus": group.cpus,
-            "max_concurrency": BATCHES + 1,
+            "num_cpus": group.cpus if job.reserves_cpus else 0,
+            "max_concurrency": BATCHES + COMMANDS_PER_CPU * group.cpus + 2,  # also a probe, and closing an episode
             "scheduling_strategy": NodeAffinitySchedulingStrategy(group.node, soft=False),
             # Ray would kill the sandbox's guard process, and then nothing would kill the judge's other descendants.
             "runtime_env": {"env_vars": {"RAY_kill_child_processes_on_worker_exit": "false"}},
@@ -138,7 +145,7 @@ class RayJudge:
         """Prepare this Ray actor for judging, and return the tier of its sandbox."""
         try:
             ray.get(self._actor.ping.remote(), timeout=_PLACING_S)
-            there, tier = ray.get(self._actor.open.remote(*self._opening))
+            there, tier, self.room = ray.get(self._actor.open.remote(*self._opening))
         except RayTaskError as error:
             ray.kill(self._actor)
             if isinstance(error.cause, HaloForgeError):
@@ -160,6 +167,20 @@ class RayJudge:
         except RayError as error:
             raise JudgeLost(type(error).__name__) from error
         return verdicts
+
+    def call_host(self, cancel: threading.Event, method: str, *arguments: object) -> Any:
+        """Call a method of the host of episodes in this Ray actor."""
+        try:
+            call = self._actor.call_host.remote(method, *arguments)
+            while not ray.wait([call], timeout=_POLL_S)[0]:
+                if cancel.is_set():
+                    raise Cancelled("stopped")
+            value = ray.get(call)
+        except RayError as error:
+            raise JudgeLost(type(error).__name__) from error
+        if isinstance(value, HaloForgeError):
+            raise value
+        return value
 
     def answers(self) -> bool | None:
         """Whether this judge, which was lost, can judge again; ``None`` if that is not known yet."""

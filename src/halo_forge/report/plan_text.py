@@ -9,7 +9,7 @@ from pathlib import Path
 from halo_forge._util.cache import free_bytes
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import pluralise
-from halo_forge.plan import DryRun, EnginePlan, Precision, RunPlan, Typical, total
+from halo_forge.plan import DryRun, EnginePlan, EpisodePlan, Precision, RunPlan, Typical, total
 from halo_forge.report.escaping import printable
 from halo_forge.report.numbers import format_significant
 from halo_forge.types import JSONObject
@@ -29,11 +29,13 @@ def full_text(plan: DryRun) -> str:
 
 
 def brief_lines(plan: DryRun) -> list[str]:
-    """The plan in a line each for the work, for what an agent typically takes, and for the precision."""
+    """The plan in a line each for the work, an agent's episodes, what they typically take, and the precision."""
     first, *others = plan.runs
     size = f"{len(plan.runs)} runs" if others else pluralise(first.problems, "problem")
     cost = "" if plan.cost is None else f"; {_cost(plan)}"
     lines = [f"plan: {size}, {_samples(plan)}; tokens: {_tokens(plan)}{cost}"]
+    if (episodes := next((run.episodes for run in plan.runs if run.episodes is not None), None)) is not None:
+        lines.append(f"plan: {format_episodes(episodes)}")
     if plan.typical is not None:
         lines.append(f"plan: typically {_typical(plan.typical)}")
     if plan.precision:
@@ -60,6 +62,8 @@ def _run_rows(run: RunPlan) -> Iterator[_Row]:
     yield "problems", f"{run.problems:,}"
     if run.samples_file is None:
         yield "work", ", ".join([_samples(alone), *limits])
+        if run.episodes is not None:
+            yield "at once", format_episodes(run.episodes)
         yield from _token_rows(alone)
         yield "engine", _engine(run.engine)
     else:
@@ -76,6 +80,17 @@ def _samples(plan: DryRun) -> str:
     waiting = f", {generated - judged:,} not judged yet" if generated > judged else ""
     done = f" ({judged:,} done{waiting}, {samples - generated:,} to generate)" if generated else ""
     return f"{samples:,} {noun}{'' if samples == 1 else 's'}{done}"
+
+
+def format_episodes(plan: EpisodePlan) -> str:
+    """How many episodes are played at once, and where."""
+    where = "on the nodes of the Ray cluster" if plan.on_nodes else "on this machine"
+    parts = [f"up to {pluralise(plan.at_once, 'episode')} at once, {where}"]
+    if plan.why_fewer is not None:
+        parts.append(plan.why_fewer)
+    if plan.others_only_judge:
+        parts.append("the cluster only judges, so use --shard to spread the episodes over machines")
+    return "; ".join(parts)
 
 
 def _token_rows(plan: DryRun) -> Iterator[_Row]:

@@ -44,13 +44,15 @@ from halo_forge.models.registry import (
     open_engine,
     with_fallback,
 )
-from halo_forge.plan import Download, DryRun, EnginePlan, RunPlan
+from halo_forge.plan import Download, DryRun, EnginePlan, EpisodePlan, RunPlan
 from halo_forge.problems import ProblemSet
+from halo_forge.report.plan_text import format_episodes
 from halo_forge.result import NAMES_LIMIT
 from halo_forge.runs import continuing, identity
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.earlier import with_earlier_model_hash
 from halo_forge.runs.early_warning import warning_of_cut_thinking
+from halo_forge.runs.episodes import open_workspaces, plan_episodes
 from halo_forge.runs.inputs import ChosenProblems, fetched, load_few_shot
 from halo_forge.runs.judging import Judging, RemainingWork
 from halo_forge.runs.outputs import result_file, to_human_eval
@@ -92,6 +94,7 @@ class FromModel:
     _request: EngineRequest | None = None  # for `_engine`, unless the model is a function
     _is_open = _is_loaded = False
     _warnings: Sequence[str] = ()  # of the solver's checks
+    _announced: EpisodePlan | None = None
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
@@ -224,7 +227,13 @@ class FromModel:
             engine = EnginePlan(self._model.engine if isinstance(self._model, ModelSource) else "function")
         workload = self.workload(problems)
         plan = workload.plan(f"{self._name} on {problems.name}", self.output, engine, stored)
-        return with_typical(replace(plan, warnings=(*plan.warnings, *self._warnings)), workload)
+        episodes = self._episode_plan(plan.samples - plan.generated)
+        return with_typical(replace(plan, warnings=(*plan.warnings, *self._warnings), episodes=episodes), workload)
+
+    def _episode_plan(self, remaining: int) -> EpisodePlan | None:
+        if (agent := self._solver.agent) is None or not remaining:
+            return None
+        return plan_episodes(self._spec, agent, capabilities(self._engine).lanes if self._is_open else None, remaining)
 
     def _to_reopen(self, files: RunFiles) -> Iterator[SampleKey]:
         """The stored samples that opening the run will take out of it."""
@@ -369,13 +378,16 @@ class FromModel:
             self._listener(_placement_note(placement))
 
     def _open_solver(self, store: RunStore, judging: Judging, counts: Counts) -> AbstractContextManager[Sampler]:
+        episodes = self._episode_plan(counts.to_generate)
+        lanes = 1 if episodes is None else episodes.at_once
+        if episodes is not None and self._announced is not None and lanes != self._announced.at_once:
+            self._listener(Note(f"note: with the model loaded, {format_episodes(episodes)}"))
         session = SolverSession(
             store,
-            samples=counts.to_generate,
-            workers=self._spec.worker_count,
-            concurrency=self._spec.concurrency,
+            lanes=lanes,
             has_prices=self._spec.prices is not None,
-            workspaces=partial(_workspaces, judging),
+            workspaces=partial(open_workspaces, judging, self._cancel, lanes),
+            local_workspaces=partial(_workspaces, judging),
             on_step=counts.stepped,
             on_episode=counts.played,
             cancel=self._cancel,
@@ -385,6 +397,7 @@ class FromModel:
     def _announce(self, store: RunStore, problems: ProblemSet) -> None:
         """Tell the user the plan and its warnings, if anything is left to generate."""
         run = self.plan(problems, store)
+        self._announced = run.episodes
         if run.completion_tokens != 0:
             self._listener(Planned(DryRun((run,), (self.workload(problems).precision(problems.name),))))
             for warning in run.warnings:

@@ -31,12 +31,14 @@ from halo_forge.tasks.repository.origins import environment_of
 from halo_forge.types import JSONObject, Sample, TestStyle, Turn
 from halo_forge.verifiers import special_judge
 from halo_forge.verifiers.base import JudgeContext, Verifier
+from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.protocol import ProtocolVerifier
 from halo_forge.verifiers.registry import AUTO, CUSTOM, compiles_only, judges_by_program
 from halo_forge.version import __version__
 
 if TYPE_CHECKING:
     from halo_forge.cluster.dispatch import ClusterVerifier
+    from halo_forge.cluster.episodes import NodeHosts
 
 
 class RemainingWork(NamedTuple):
@@ -61,7 +63,10 @@ class Judging:
     tools: dict[str, str]
     workers: int  # samples that are judged at the same time
     tasks: Tasks  # those of this machine, even if `verifier` is a cluster
+    config: JudgeConfig
+    local_workers: int  # `workers` without a cluster
     cluster: ClusterVerifier | None = None  # the same object as `verifier`, if other machines judge
+    nodes: NodeHosts | None = None  # of a Ray cluster
     protocol: HarnessProtocol | None = None  # another harness's rules for finding the program in an answer
 
     @property
@@ -99,11 +104,17 @@ class Judging:
             "k": list(ks),
             "sandbox": {**sandbox, "description": self.sandbox.description},
             "workers": self.workers,
-            **({} if self.cluster is None else {"cluster": self.cluster.description()}),
+            **self._cluster_settings(),
             "halo_forge": __version__,
             "python": platform.python_version(),
             "platform": platform.platform(),
         }
+
+    def _cluster_settings(self) -> JSONObject:
+        if self.cluster is None:
+            return {}
+        commands = {} if self.nodes is None else self.nodes.commands()
+        return {"cluster": {**self.cluster.description(), **({"commands": commands} if commands else {})}}
 
 
 @contextlib.contextmanager
@@ -116,6 +127,7 @@ def open_judging(
     *,
     dry_run: bool = False,
     answered: Container[str] | None = None,
+    for_trainer: bool = False,
 ) -> Iterator[Judging]:
     """Open a sandbox and a verifier, and check that both work on this machine.
 
@@ -123,6 +135,7 @@ def open_judging(
 
     Args:
         answered: the ids of the problems that have a sample, if not all do. Only their tasks are set up.
+        for_trainer: whether a Ray cluster is shared with the trainer's other processes, so that no CPU is reserved.
     """
     config = settings.judge_config(problems.limits if protocol is None else protocol.limits)
     if config.python is None and (environment := environment_of(problems.problems)) is not None:
@@ -155,15 +168,21 @@ def open_judging(
         set_up = opened.tasks.set_up(asked, listener, workers=workers, builds=builds, dry_run=dry_run)
         problems = with_faults(problems, set_up.faults)
         versions = {**tools, **set_up.versions}
-        judging = Judging(problems, verifier, context, sandbox, versions, workers, opened.tasks, protocol=protocol)
+        judging = Judging(
+            problems, verifier, context, sandbox, versions, workers, opened.tasks, config, workers, protocol=protocol
+        )
         if settings.cluster is None or dry_run:
             yield judging
             return
         from halo_forge.cluster.connect import open_cluster
+        from halo_forge.cluster.episodes import NodeHosts
+        from halo_forge.cluster.node import NodeJob
 
-        with open_cluster(settings.cluster, opened, config, languages, tools, problems, cancel) as cluster:
+        job = NodeJob(config, languages, reserves_cpus=not for_trainer)
+        with open_cluster(settings.cluster, opened, job, tools, problems, cancel, is_ray=settings.uses_ray) as cluster:
             workers = cluster.workers if settings.workers is None else settings.workers
-            yield replace(judging, verifier=cluster, cluster=cluster, workers=workers)
+            nodes = NodeHosts(cluster, cancel, waits_for_room=not for_trainer) if settings.uses_ray else None
+            yield replace(judging, verifier=cluster, cluster=cluster, nodes=nodes, workers=workers)
 
 
 def _check_commands(problems: ProblemSet, verifier_name: str) -> None:

@@ -253,4 +253,6 @@ def _run_settings(parts: Sequence[_ShardResult], problems: ProblemSet, listener:
         for cluster in clusters:
             judged.update(cluster["machines"])
         run["cluster"] = {**clusters[0], "machines": dict(sorted(judged.items()))}
+        if commands := sum((Counter(cluster.get("commands", {})) for cluster in clusters), Counter[str]()):
+            run["cluster"]["commands"] = dict(sorted(commands.items()))
     return run

@@ -19,7 +19,7 @@ from pydantic import AfterValidator, model_validator
 
 from halo_forge.errors import UserError
 from halo_forge.judge.client import default_workers
-from halo_forge.models.base import ReasoningEffort, SamplingSettings
+from halo_forge.models.base import ReasoningEffort, SamplingSettings, is_url
 from halo_forge.models.function import ModelFunction
 from halo_forge.protocols import find_protocol
 from halo_forge.protocols.base import HarnessProtocol
@@ -82,6 +82,11 @@ class JudgingSettings(Settings):
     def worker_count(self) -> int:
         """How many samples this machine judges at once."""
         return default_workers() if self.workers is None else self.workers
+
+    @property
+    def uses_ray(self) -> bool:
+        """Whether ``cluster`` names a Ray cluster, and not servers."""
+        return self.cluster is not None and not (is_url(self.cluster) or self.cluster.startswith("@"))
 
     def limits(self, default: Limits) -> Limits:
         """The `default` limits, overridden by the user's."""

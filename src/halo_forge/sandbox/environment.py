@@ -29,7 +29,8 @@ _log = logging.getLogger(__name__)
 PATH = "/usr/local/bin:/usr/bin:/bin"
 """The directories that are searched for commands."""
 MEBIBYTE = 1024 * 1024
-_MAX_OPEN_FILES = 256
+_MAX_OPEN_FILES = 256  # of a sandboxed program
+_MAX_OWN_FILES = 65_536  # a hard limit may be a billion, and some programs close every descriptor up to the soft one
 _BACKSTOP = 1.5  # the kernel enforces the CPU limit by ticks, which on a busy machine add up to more than was used
 _CHUNK = 65536
 _SIGNALS = range(129, 129 + signal.SIGRTMAX)  # bwrap, like a shell, reports "killed by signal N" as 128 + N
@@ -174,6 +175,17 @@ def max_rlimits() -> tuple[tuple[str, int, int], ...]:
     limit that a shell has lowered would otherwise apply to the zygote for its whole life.
     """
     return tuple((name, _max(name), _max(name)) for name in ("as", "cpu", "data", "fsize", "stack"))
+
+
+def most_open_files() -> int:
+    """How many files halo-forge may have open after `raise_open_files`."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return max(soft, min(hard, _MAX_OWN_FILES))
+
+
+def raise_open_files() -> None:
+    """Raise this process's soft limit of open files. Sandboxed programs do not inherit it; see `rlimits`."""
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_open_files(), resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
 
 
 def _rlimit(name: str, soft: int, hard: int) -> tuple[str, int, int]:

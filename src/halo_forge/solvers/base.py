@@ -11,7 +11,7 @@ from typing import Protocol
 from halo_forge.episode import AgentFormat, EpisodeProgress
 from halo_forge.models.base import Engine, Sampler, SamplingSettings
 from halo_forge.models.messages import Reply
-from halo_forge.solvers.episodes.workspaces import Workspaces
+from halo_forge.solvers.episodes.workspaces import LocalWorkspaces, Workspaces
 from halo_forge.store import RunStore
 from halo_forge.types import JSONObject, Prices
 
@@ -54,21 +54,19 @@ class SolverSession:
     """What a run gives its solver while it generates.
 
     Attributes:
-        samples: the most samples that will be requested.
-        workers: how many programs the run judges at once, which shows how much the machine can do.
-        concurrency: the user's ``--concurrency``.
-        workspaces: returns the source of workspaces, and raises `UserError` if this machine can't have any.
+        lanes: how many episodes to play at once.
+        workspaces: opens the source of workspaces, which may be in other processes or on other machines.
+        local_workspaces: returns a source in this process. Both raise `UserError` if there can be no workspaces.
         has_prices: whether the user gave the prices of tokens.
         on_step: is told, from any thread, of each reply that is not a whole sample.
         on_episode: is told, from any thread, how far an episode is.
     """
 
     store: RunStore
-    samples: int
-    workers: int
-    concurrency: int | None
+    lanes: int
     has_prices: bool
-    workspaces: Callable[[], Workspaces]
+    workspaces: Callable[[], AbstractContextManager[Workspaces]]
+    local_workspaces: Callable[[], LocalWorkspaces]
     on_step: Callable[[Reply], None]
     cancel: threading.Event
     on_episode: Callable[[EpisodeProgress], None] = lambda progress: None
@@ -87,7 +85,7 @@ class Solver(Protocol):
     def sampling(self, settings: SamplingSettings) -> SamplingSettings:
         """The run's settings, with what the engine has to know before it is opened."""
 
-    def check(self, model: Engine | Sampler, workspaces: Callable[[], Workspaces]) -> list[str]:
+    def check(self, model: Engine | Sampler, workspaces: Callable[[], LocalWorkspaces]) -> list[str]:
         """Make those checks of `open` that generate nothing, for a dry run. Returns warnings for the plan."""
 
     def open(self, model: Engine | Sampler, session: SolverSession) -> AbstractContextManager[Sampler]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from pathlib import Path
 
 import msgspec
@@ -70,7 +70,7 @@ class StepLog:
             self._append(StepLine(*key, problem_hash, number, step))
 
     def _append(self, stored: StepLine) -> None:
-        line = encode_line(asdict(stored))
+        line = encode_line(msgspec.to_builtins(stored))
         with self._lock:
             if not self._is_closed:  # a cancelled episode may outlive the run
                 self._appender.append(line)

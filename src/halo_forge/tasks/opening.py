@@ -6,6 +6,7 @@ import threading
 from typing import Self
 
 from halo_forge.sandbox.base import named_tier
+from halo_forge.sandbox.environment import raise_open_files
 from halo_forge.sandbox.registry import FairSandbox, open_sandbox
 from halo_forge.tasks.registry import Tasks, open_tasks
 from halo_forge.types import Language
@@ -56,7 +57,9 @@ class OpenJudge:
 
 
 def open_judge(config: JudgeConfig, cancel: threading.Event | None = None) -> OpenJudge:
-    """Open the sandbox and the verifier of `config`. From then on, this process adopts orphaned processes.
+    """Open the sandbox and the verifier of `config`.
+
+    From then on, this process adopts orphaned processes, and has a higher soft limit of open files.
 
     Args:
         cancel: once it is set, running programs are killed and `Cancelled` is raised.
@@ -64,6 +67,7 @@ def open_judge(config: JudgeConfig, cancel: threading.Event | None = None) -> Op
     Raises:
         UserError: the Python environment, the sandbox or the verifier does not exist or does not work.
     """
+    raise_open_files()
     python = None if config.python is None else find_interpreter(config.python)
     sandbox = open_sandbox(unsafe=config.unsafe, tier=named_tier(config.sandbox), cancel=cancel)
     try:

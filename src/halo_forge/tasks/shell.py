@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import shutil
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
 from halo_forge.errors import ToolchainError
@@ -20,7 +20,7 @@ _WALL_PER_CPU = 2  # the limit on elapsed time only ends commands that wait
 
 @dataclass(frozen=True, slots=True)
 class AgentShell:
-    """An open workspace, as `halo_forge.solvers.episodes.workspaces.Shell`."""
+    """An open workspace, as `halo_forge.solvers.episodes.workspaces.LocalShell`."""
 
     task: Task
     problem: Problem
@@ -63,13 +63,14 @@ class AgentShell:
 
 
 class AgentWorkspaces:
-    """Implements `halo_forge.solvers.episodes.workspaces.Workspaces`. Safe to use from several threads at once."""
+    """Implements `halo_forge.solvers.episodes.workspaces.LocalWorkspaces`. Safe to use from several threads."""
 
-    def __init__(self, tasks: Tasks) -> None:
-        """Raises `ToolchainError` if git is missing."""
+    def __init__(self, tasks: Tasks, check: Callable[[Problem], None] | None = None) -> None:
+        """`check` replaces `Task.check` before a workspace is opened. Raises `ToolchainError` if git is missing."""
         if shutil.which("git", path=PATH) is None:
             raise ToolchainError("an agent needs git, and the system has none; install it (Debian: apt install git)")
         self._tasks = tasks
+        self._check = check
 
     def describe(self, problem: Problem) -> str:
         return kind_of(problem).describe(problem)
@@ -77,6 +78,6 @@ class AgentWorkspaces:
     @contextlib.contextmanager
     def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> Iterator[AgentShell]:
         task = self._tasks.of(problem)
-        task.check(problem)
+        (self._check or task.check)(problem)
         with task.open(problem, path) as workspace:
             yield AgentShell(task, problem, workspace, env, cpu_s)

@@ -138,6 +138,24 @@ def test_busy_processors_are_waited_for() -> None:
     assert len(judged([Judge("a", judge_later)])) == 200
 
 
+def test_a_judge_that_starts_slowly_is_not_started_again(caplog: pytest.LogCaptureFixture) -> None:
+    busy = iter([True, True, True])
+
+    def open_later() -> None:
+        if next(busy, False):
+            raise ProcessorsBusy
+
+    assert len(judged([Judge("a", open=open_later)], 5)) == 5  # this cluster has no second judge to offer
+    assert caplog.messages == ["a is busy with other work; the run starts when CPUs are free"]
+
+
+def test_a_large_cluster_replaces_a_busy_judge_by_one_on_other_cpus() -> None:
+    def never() -> None:
+        raise ProcessorsBusy
+
+    assert len(judged([Judge("a", cpus=256, open=never), Judge("b")], 5)) == 5
+
+
 def test_a_cluster_in_which_nothing_works_is_an_error(caplog: pytest.LogCaptureFixture) -> None:
     def refuse() -> None:
         raise ToolchainError("it has no compiler")

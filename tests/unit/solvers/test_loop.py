@@ -99,6 +99,16 @@ def test_a_resumed_episode_rebuilds_its_files_and_sends_the_request_that_failed(
     assert (sample.text, sample.n_tokens) == ("one; two", 21)
 
 
+def test_an_episode_whose_host_is_lost_continues_in_a_new_workspace_without_asking_again(tmp_path: Path) -> None:
+    sample, prompts = play(tmp_path, reply("", "one"), reply("", "two", "lose 2"), reply("", "lose 4"))
+    assert (sample.text, ending(sample), len(prompts)) == ("one; two; lose 2; lose 4", "finished", 4)
+
+
+def test_a_command_that_ends_every_host_gets_no_verdict(tmp_path: Path) -> None:
+    sample, _ = play(tmp_path, reply("", "lose 3"))
+    assert (sample.error, ending(sample)) == ("the machine is off", None)
+
+
 def test_a_step_has_its_duration_unless_an_earlier_release_stored_it(tmp_path: Path) -> None:
     step = {"text": "", "calls": [{"id": "a", "command": "old", "output": None, "exit_code": None, "echo": None}]}
     line = {"problem_id": TASK.id, "index": 0, "problem_hash": TASK.hash, "number": 0, "step": step}

@@ -132,6 +132,12 @@ class AgentConfig:
             patterns.append(rf"{_STEP_WORD}(?: limit| budget)[^\d\n]{{0,12}}{limit}\b")  # the step limit is 40
         return re.search("|".join(patterns), prompts, re.IGNORECASE) is not None
 
+    def first_messages(self, description: str, path: str, system_prompt: str | None) -> tuple[str, str]:
+        """The system message and the task, for a workspace at `path`. The user's `system_prompt` replaces the first."""
+        variables = {**template_variables(description), "cwd": path}
+        system = self.render(self.system_template, **variables) if system_prompt is None else system_prompt
+        return system, self.render(self.task_template, **variables)
+
     def observation(self, command: str, result: CommandResult, **variables: object) -> str:
         """The message that tells the model the result of a command."""
         text = result.output.decode(errors="replace").replace("\r\n", "\n").replace("\r", "\n")

@@ -1,20 +1,19 @@
 """Plays one episode: asks the model, runs its commands, and repeats that until the episode ends.
 
 Every reply is stored before its commands run. A resumed episode runs its stored commands again to rebuild its files,
-and keeps the outputs that the model has seen.
+and keeps the outputs that the model has seen. So does an episode whose workspace was lost with its process or machine.
 """
 
 from __future__ import annotations
 
 import logging
-import threading
 import time
+from collections import Counter
 from collections.abc import Callable
-from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
 from halo_forge.episode import AgentFormat, Call, Ending, Episode, EpisodeProgress, Step
-from halo_forge.errors import JudgeError
+from halo_forge.errors import HostLost, JudgeError
 from halo_forge.models.base import SamplingSettings, sample_seed
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.solvers.agent.config import AgentConfig, template_variables
@@ -30,6 +29,7 @@ from halo_forge.types import Answer, CommandResult, FinishReason, Problem, Sampl
 _log = logging.getLogger(__name__)
 
 _MESSAGE_TOKENS = 32  # the most that a chat template adds to a message
+_MAX_LOST_HOSTS = 3  # in a row, without a step in between; a command may be what ends them
 _CAN_CONTINUE = (Ending.REFUSED, Ending.STEP_LIMIT)  # after these endings, a sample keeps what its server wants back
 
 
@@ -43,7 +43,6 @@ class Agent:
 
     Attributes:
         context: the tokens that a conversation may have, if that is known.
-        busy: limits how many episodes set up a workspace or run a command at once, because each needs memory.
         on_progress: is told how far an episode is, when it starts and after each reply and command.
     """
 
@@ -53,21 +52,14 @@ class Agent:
     workspaces: Workspaces
     log: StepLog
     context: int | None
-    busy: threading.Semaphore
     on_progress: Callable[[EpisodeProgress], None] = lambda progress: None
 
     def play(self, ask: Ask, problem: Problem, index: int, lane: int) -> Sample:
         """Play an episode, or the rest of it. If the server or the sandbox fails, the sample has only an error."""
-        config = self.config
         player = _Player(self, problem, index, lane)
         player.report_progress()
         try:
-            with ExitStack() as stack:
-                with self.busy:
-                    opening = self.workspaces.open(problem, config.path, config.env, config.command_cpu_s)
-                    shell = stack.enter_context(opening)
-                ending = player.play(ask, shell)
-                return player.sample(ending, shell.answer(config.submitting.patch(player.submitted)))
+            return player.play(ask)
         except (_Interrupted, JudgeError) as error:
             unfinished = player.sample(None, Answer("", SampleForm.PATCH))
             return replace(unfinished, finish_reason=FinishReason.ERROR, error=str(error))
@@ -85,10 +77,25 @@ class _Player:
         self._description = agent.workspaces.describe(problem)
         self._episode = Episode(agent.config.format, "", "", agent.log.earlier(problem, index))
         self._refusal: str | None = None
-        self.submitted: str | None = None
+        self._submitted: str | None = None
 
-    def play(self, ask: Ask, shell: Shell) -> Ending:
-        self._start(shell)
+    def play(self, ask: Ask) -> Sample:
+        """Play the episode to its end. If its workspace is lost, continue in a new one."""
+        config = self._config
+        ending: Ending | None = None
+        losses = Counter[int]()  # by the number of steps before them
+        while True:
+            try:
+                with self._agent.workspaces.open(self._problem, config.path, config.env, config.command_cpu_s) as shell:
+                    self._start(shell)
+                    ending = ending or self._play_steps(ask, shell)
+                    return self.sample(ending, shell.answer(config.submitting.patch(self._submitted)))
+            except HostLost:
+                losses[len(self._episode.steps)] += 1
+                if losses[len(self._episode.steps)] == _MAX_LOST_HOSTS:
+                    raise
+
+    def _play_steps(self, ask: Ask, shell: Shell) -> Ending:
         while (ending := self._ending()) is None:
             started = time.monotonic()
             reply = ask(self._request())
@@ -111,14 +118,12 @@ class _Player:
 
     def _start(self, shell: Shell) -> None:
         """Word the first two messages, and bring the workspace to where the stored steps had left it."""
-        config = self._config
-        variables = {**template_variables(self._description), "cwd": shell.path}
-        system = self._agent.settings.of(self._problem).system_prompt
-        if system is None:
-            system = config.render(config.system_template, **variables)
-        self._episode = replace(self._episode, system=system, task=config.render(config.task_template, **variables))
+        own_system = self._agent.settings.of(self._problem).system_prompt
+        system, task = self._config.first_messages(self._description, shell.path, own_system)
+        self._episode = replace(self._episode, system=system, task=task)
+        self._submitted = None
         done = [call for step in self._episode.steps for call in step.calls if call.output is not None]
-        if differing := sum(self._run(shell, call).exit_code != call.exit_code for call in done):
+        if differing := sum(shell.run(call.command).exit_code != call.exit_code for call in done):
             message = "problem '%s' was resumed, and %d of its %d commands had another exit status than before"
             _log.warning(message, self._problem.id, differing, len(done))
         if self._episode.steps:
@@ -131,7 +136,7 @@ class _Player:
         most_errors = self._config.max_format_errors
         if not steps:
             return None
-        if self.submitted is not None or not (steps[-1].calls or steps[-1].format_error is not None):
+        if self._submitted is not None or not (steps[-1].calls or steps[-1].format_error is not None):
             return Ending.FINISHED
         if has_filled_context(steps[-1], self._agent.context):
             return Ending.CONTEXT_FULL
@@ -192,20 +197,16 @@ class _Player:
         *earlier, step = self._episode.steps
         calls = list(step.calls)
         for position, call in enumerate(tuple(calls)):
-            if call.output is None and self.submitted is None:
+            if call.output is None and self._submitted is None:
                 started = time.monotonic()
-                calls[position] = self._with_result(call, self._run(shell, call))
+                calls[position] = self._with_result(call, shell.run(call.command))
                 step = _timed(replace(step, calls=tuple(calls)), started)
                 self._episode = replace(self._episode, steps=(*earlier, step))
                 self._store_last_step()
 
-    def _run(self, shell: Shell, call: Call) -> CommandResult:
-        with self._agent.busy:
-            return shell.run(call.command)
-
     def _with_result(self, call: Call, result: CommandResult) -> Call:
-        self.submitted = self._config.submitting.submission(result)
-        if self.submitted is not None:
+        self._submitted = self._config.submitting.submission(result)
+        if self._submitted is not None:
             return replace(call, exit_code=result.exit_code)  # without an output, so a resumed episode submits again
         told = self._config.observation(call.command, result, **self._variables())
         return replace(call, output=told, exit_code=result.exit_code)

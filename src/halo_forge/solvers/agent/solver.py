@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
 from halo_forge.episode import AgentFormat, Call, Step
-from halo_forge.models.base import Engine, Sampler, SamplingSettings, capabilities
+from halo_forge.models.base import Engine, Sampler, SamplingSettings
 from halo_forge.models.messages import Reply
 from halo_forge.solvers.agent.config import AgentConfig, template_variables
 from halo_forge.solvers.agent.loop import Agent
@@ -18,14 +18,11 @@ from halo_forge.solvers.base import AgentSettings, SolverSession
 from halo_forge.solvers.episodes import probe
 from halo_forge.solvers.episodes.lanes import Lanes
 from halo_forge.solvers.episodes.watching import watching_cache
-from halo_forge.solvers.episodes.workspaces import Workspaces
+from halo_forge.solvers.episodes.workspaces import LocalWorkspaces
 from halo_forge.store.steps import StepLog
 from halo_forge.types import FinishReason
 
 _log = logging.getLogger(__name__)
-
-_MAX_LANES = 32  # unless --concurrency says more; each has a workspace
-_COMMANDS_PER_WORKER = 2  # a command may wait instead of computing
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +38,7 @@ class AgentSolver:
             settings, temperature=temperature, needs_chat="--agent", reuses_prompts=True, offers_tools=self._has_tools
         )
 
-    def check(self, model: Engine | Sampler, workspaces: Callable[[], Workspaces]) -> list[str]:
+    def check(self, model: Engine | Sampler, workspaces: Callable[[], LocalWorkspaces]) -> list[str]:
         engine = probe.as_engine(model)
         workspaces()
         if self._has_tools:
@@ -52,22 +49,20 @@ class AgentSolver:
     @contextlib.contextmanager
     def open(self, model: Engine | Sampler, session: SolverSession) -> Iterator[Sampler]:
         engine = probe.as_engine(model)
-        workspaces = session.workspaces()
-        config = self.config
-        if self._has_tools or engine.info.engine != "function":  # a function refuses nothing, and may count its calls
-            config = check_conversation(engine, config, session.cancel)
-        context = probe.check_context(engine, session.cancel)
+        with contextlib.ExitStack() as stack:
+            workspaces = stack.enter_context(session.workspaces())
+            config = self.config
+            # A function refuses nothing, and may count its calls.
+            if self._has_tools or engine.info.engine != "function":
+                config = check_conversation(engine, config, session.cancel)
+            context = probe.check_context(engine, session.cancel)
 
-        lanes = capabilities(engine).lanes
-        if session.concurrency is None:
-            lanes = min(lanes, _MAX_LANES)
-        busy = threading.Semaphore(_COMMANDS_PER_WORKER * session.workers)
-        on_reply = watching_cache(engine, session.on_step, has_prices=session.has_prices)
-        store = session.store
-        is_new_run = not (store.judged_keys or store.waiting_keys)
-        with contextlib.closing(StepLog(store.files.steps, store.has_answer)) as log:
-            agent = Agent(config, self.agent, engine.settings, workspaces, log, context, busy, session.on_episode)
-            yield Lanes(engine, agent.play, min(lanes, session.samples), on_reply, is_new_run=is_new_run)
+            on_reply = watching_cache(engine, session.on_step, has_prices=session.has_prices)
+            store = session.store
+            is_new_run = not (store.judged_keys or store.waiting_keys)
+            log = stack.enter_context(contextlib.closing(StepLog(store.files.steps, store.has_answer)))
+            agent = Agent(config, self.agent, engine.settings, workspaces, log, context, session.on_episode)
+            yield Lanes(engine, agent.play, session.lanes, on_reply, is_new_run=is_new_run)
 
     @property
     def _has_tools(self) -> bool:

@@ -1,4 +1,7 @@
-"""The interface through which an episode gets its task and its shell. `halo_forge.tasks.shell` implements it."""
+"""The interface through which an episode gets its task and its shell.
+
+`halo_forge.tasks.shell` implements it in this process, and `halo_forge.hosts` in any process or on any machine.
+"""
 
 from __future__ import annotations
 
@@ -19,10 +22,6 @@ class Shell(Protocol):
     def path(self) -> str:
         """The directory in which commands start."""
 
-    @property
-    def workspace(self) -> Workspace:
-        """For a solver that needs more than commands."""
-
     def run(self, command: str) -> CommandResult:
         """Run a command in a new shell."""
 
@@ -38,3 +37,20 @@ class Workspaces(Protocol):
 
     def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> AbstractContextManager[Shell]:
         """A new workspace, in which each command gets `cpu_s` seconds. A problem may insist on another `path`."""
+
+
+class LocalShell(Shell, Protocol):
+    """A shell in this process."""
+
+    @property
+    def workspace(self) -> Workspace:
+        """For a solver that needs more than commands."""
+
+
+class LocalWorkspaces(Workspaces, Protocol):
+    """Workspaces in this process."""
+
+    def open(
+        self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float
+    ) -> AbstractContextManager[LocalShell]:
+        """See `Workspaces.open`."""

@@ -12,7 +12,7 @@ from halo_forge.episode import Ending
 from halo_forge.errors import ToolchainError, did_you_mean
 from halo_forge.models.messages import Prompt, Reply, Tool, ToolCall
 from halo_forge.models.wire.served.base import Incoming
-from halo_forge.solvers.episodes.workspaces import Workspaces
+from halo_forge.solvers.episodes.workspaces import LocalWorkspaces
 from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN
 from halo_forge.solvers.program.controller import EpisodeController, Rules
 from halo_forge.solvers.program.definition import ProgramSettings
@@ -67,7 +67,7 @@ def _rank(request: Incoming) -> tuple[bool, int]:
     return bool(request.tools), request.size
 
 
-def check_program(launcher: Launcher, workspaces: Workspaces, max_tokens: int) -> Incoming:
+def check_program(launcher: Launcher, workspaces: LocalWorkspaces, max_tokens: int) -> Incoming:
     """Have the program run one command that writes a file. Without a shell tool, it only has to ask the model.
 
     Returns:

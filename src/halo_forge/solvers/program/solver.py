@@ -19,7 +19,7 @@ from halo_forge.solvers.episodes import probe
 from halo_forge.solvers.episodes.lanes import Ask, Lanes
 from halo_forge.solvers.episodes.recording import sample_of, step_seed
 from halo_forge.solvers.episodes.watching import watching_cache
-from halo_forge.solvers.episodes.workspaces import Workspaces
+from halo_forge.solvers.episodes.workspaces import LocalWorkspaces
 from halo_forge.solvers.program.check import WORKSPACE, check_program, context_warning
 from halo_forge.solvers.program.controller import EpisodeController, Rules
 from halo_forge.solvers.program.definition import Program
@@ -32,7 +32,6 @@ from halo_forge.types import Answer, Execution, FinishReason, KilledBy, Problem,
 
 _log = logging.getLogger(__name__)
 
-_LANES_PER_WORKER = 2  # unless --concurrency says more. A program takes up to 1 GB, and times its commands by the clock
 _OWN_COMMAND_S = 60.0  # no command but the program is run
 _QUESTION, _ANSWER = Message("user", "Reply with OK."), Message("assistant", "OK")
 _IRREGULAR_TURNS = (_ANSWER, _QUESTION, _ANSWER, _ANSWER, _QUESTION, _QUESTION)
@@ -56,7 +55,7 @@ class ProgramSolver:
         has_tools = self.program.settings.shell_tool is not None
         return replace(settings, needs_chat="--agent-program", reuses_prompts=True, offers_tools=has_tools)
 
-    def check(self, model: Engine | Sampler, workspaces: Callable[[], Workspaces]) -> list[str]:
+    def check(self, model: Engine | Sampler, workspaces: Callable[[], LocalWorkspaces]) -> list[str]:
         engine = probe.as_engine(model)
         launcher = Launcher(self.program, self.installation, probe.stated_context(engine))
         first = self._first_request(launcher, engine, workspaces())
@@ -66,7 +65,7 @@ class ProgramSolver:
     @contextlib.contextmanager
     def open(self, model: Engine | Sampler, session: SolverSession) -> Iterator[Sampler]:
         engine = probe.as_engine(model)
-        workspaces = session.workspaces()
+        workspaces = session.local_workspaces()
         launcher = Launcher(self.program, self.installation, probe.check_context(engine, session.cancel))
         first = self._first_request(launcher, engine, workspaces)
         if (warning := context_warning(self.program.name, first, launcher.context)) is not None:
@@ -75,8 +74,7 @@ class ProgramSolver:
         turns = self._check_server(engine, first, session.cancel)
         rules = Rules(self.program.settings, self.agent.max_steps, launcher.context, turns)
 
-        slots = capabilities(engine).lanes
-        lanes = min(slots, session.concurrency or _LANES_PER_WORKER * session.workers, session.samples)
+        slots, lanes = capabilities(engine).lanes, session.lanes
         # Side conversations get slots of their own if there are enough, so that the main ones stay in the cache.
         side_offset = lanes if 2 * lanes <= slots else 0
         store = session.store
@@ -100,7 +98,7 @@ class ProgramSolver:
         probe.accepted(reply, engine, f"the tools of {self.program.name}", "use another server or another program")
         return TurnRules(refuses(_IRREGULAR_TURNS), refuses([*with_result, _QUESTION], BASH))
 
-    def _first_request(self, launcher: Launcher, engine: Engine, workspaces: Workspaces) -> Incoming:
+    def _first_request(self, launcher: Launcher, engine: Engine, workspaces: LocalWorkspaces) -> Incoming:
         if self.program.settings.shell_tool is not None:
             probe.tool_advice(engine, has_text_format=False)
         try:
@@ -121,7 +119,7 @@ class _Player:
         launcher: Launcher,
         rules: Rules,
         settings: SamplingSettings,
-        workspaces: Workspaces,
+        workspaces: LocalWorkspaces,
         log: StepLog,
         side_offset: int,
         on_progress: Callable[[EpisodeProgress], None],

@@ -1,0 +1,241 @@
+"""Calls the methods of an object that lives in a child process. This module is also the child's entry point.
+
+Any number of threads may call at once, and each call gets a thread in the child. Messages are pickled, because both
+sides are the same program. The child ends when it is closed, or when its parent ends for any reason.
+"""
+
+from __future__ import annotations
+
+import itertools
+import logging
+import os
+import pickle
+import queue
+import signal
+import subprocess
+import sys
+import threading
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from contextlib import suppress
+from multiprocessing.connection import Connection, Pipe
+from pkgutil import resolve_name
+from typing import Any
+from weakref import WeakValueDictionary
+
+from halo_forge import errors
+from halo_forge._util.child import Child, python_module
+from halo_forge.errors import Cancelled, HaloForgeError, HostLost, JudgeError, first_line
+
+_POLL_S = 0.1  # how soon a caller notices that it was cancelled
+_END_TIMEOUT_S = 30  # for the child to remove its files and stop its own children
+_GRACE_S = 5  # the same, after the parent has ended; the sandbox's guards do the rest
+_MAX_THREADS = 65_536  # a call never waits for a thread, because the call that it would wait for may wait for it
+_OPENING = 0  # the number of the call that makes the object
+_END = b""
+
+_log = logging.getLogger(__name__)
+
+
+class RemoteObject:
+    """An object in a child process.
+
+    Attributes:
+        is_alive: whether the child has not ended yet.
+    """
+
+    def __init__(self, factory: str, *arguments: object, cwd: str | None = None) -> None:
+        """Start the child, and return without waiting for it.
+
+        Args:
+            factory: ``MODULE:FUNCTION``. Given `arguments`, it returns a context manager that yields the object. If
+                that fails, every call raises its error.
+
+        Raises:
+            JudgeError: no process can be started.
+        """
+        self.is_alive = True
+        self._lock = threading.Lock()
+        self._numbers = itertools.count(_OPENING + 1)
+        self._pending: dict[int, Future[Any]] = {}
+        self._error: HaloForgeError | None = None  # why the child has ended, if that is known
+        self._outgoing: queue.SimpleQueue[bytes] = queue.SimpleQueue()
+        try:
+            self._connection, theirs = Pipe()
+            with theirs:
+                command = python_module(__name__, str(theirs.fileno()), factory)
+                self._child = Child(
+                    command, grace_s=_GRACE_S, pass_fds=[theirs.fileno()], stdout=subprocess.DEVNULL, cwd=cwd
+                )
+        except OSError as error:
+            raise JudgeError(f"no process can be started for the episodes: {error.strerror}") from error
+        _open_objects.add(self)
+        self._outgoing.put(pickle.dumps(arguments))
+        # A thread of its own sends, so that Ctrl-C in a caller can't cut a message in two.
+        self._sender = threading.Thread(target=self._send_all, name="halo-forge-calls", daemon=True)
+        self._receiver = threading.Thread(target=self._receive_all, name="halo-forge-returns", daemon=True)
+        self._sender.start()
+        self._receiver.start()
+
+    def call(self, method: str, *arguments: object, cancel: threading.Event | None = None) -> Any:
+        """Call a method, and return its value.
+
+        Raises:
+            HaloForgeError: the method's. Any other exception of the method becomes a `JudgeError`.
+            HostLost: the child has ended.
+            Cancelled: `cancel` was set. The method is not interrupted.
+        """
+        future = self.submit(method, *arguments)
+        while cancel is not None and not wait([future], _POLL_S).done:
+            if cancel.is_set():
+                raise Cancelled("stopped")
+        return future.result()
+
+    def submit(self, method: str, *arguments: object, in_order_with: int | None = None) -> Future[Any]:
+        """Start a `call`. Its future can't be cancelled. Calls with the same `in_order_with` run one after another."""
+        future: Future[Any] = Future()
+        future.set_running_or_notify_cancel()
+        number = next(self._numbers)
+        message = pickle.dumps((in_order_with, number, method, arguments))
+        with self._lock:
+            if self.is_alive:
+                self._pending[number] = future
+                self._outgoing.put(message)
+            else:
+                future.set_exception(self._why_ended())
+        return future
+
+    def notify(self, method: str, *arguments: object) -> None:
+        """Call a method without waiting for it. This takes no lock, so a finalizer may do it."""
+        self._outgoing.put(pickle.dumps((None, None, method, arguments)))
+
+    def stop(self) -> None:
+        """Tell the child to end, without waiting for it. A finalizer may do this."""
+        self._error = self._error or JudgeError("the episodes were closed")
+        self._outgoing.put(_END)
+
+    def close(self, timeout_s: float = _END_TIMEOUT_S) -> None:
+        """End the child, and wait until it has cleaned up. Calls that are under way raise `JudgeError`."""
+        self.stop()
+        if self in _open_objects:  # in a fork, the child is the parent's
+            self._receiver.join(timeout_s)
+            self._child.kill()  # what it leaves behind is removed by the sandbox's guards
+            self._receiver.join()
+
+    def _why_ended(self) -> HaloForgeError:
+        if self._error is not None:
+            return type(self._error)(str(self._error))
+        return HostLost(f"the process of the episodes has ended (exit status {self._child.process.returncode})")
+
+    def _send_all(self) -> None:
+        with suppress(OSError):  # the child has ended, which the receiver notices too
+            while message := self._outgoing.get():
+                self._connection.send_bytes(message)
+            self._connection.send_bytes(_END)
+
+    def _receive_all(self) -> None:
+        with suppress(EOFError, OSError):
+            while True:
+                self._take(*self._connection.recv())
+        with suppress(subprocess.TimeoutExpired):
+            self._child.process.wait(_END_TIMEOUT_S)
+        self._child.close()
+        with self._lock:
+            self.is_alive = False
+        while self._pending:
+            self._pending.popitem()[1].set_exception(self._why_ended())
+        self._outgoing.put(_END)
+        self._sender.join()  # the sender must not use the descriptor after its number is reused
+        _open_objects.discard(self)
+        self._connection.close()
+
+    def _take(self, number: int | None, value: Any, error: HaloForgeError | None) -> None:
+        if number is None:
+            _log.warning("%s", value)
+        elif number == _OPENING:
+            self._error = error
+        elif error is None:
+            self._pending.pop(number).set_result(value)
+        else:
+            self._pending.pop(number).set_exception(error)
+
+    def _forget(self) -> None:
+        """In a fork, drop the child. It still belongs to the parent, and has to notice when that ends."""
+        self._lock = threading.Lock()
+        self.is_alive = False
+        self._error = JudgeError("this belongs to the process from which this one was forked")
+        self._child.forget()
+        self._connection.close()
+
+
+_open_objects: set[RemoteObject] = set()
+
+
+def _after_fork() -> None:
+    while _open_objects:
+        _open_objects.pop()._forget()
+
+
+if hasattr(os, "register_at_fork"):  # Windows has no fork
+    os.register_at_fork(after_in_child=_after_fork)
+
+
+class _Parent(logging.Handler):
+    """The child's side of the connection. Warnings that are logged here are logged again in the parent."""
+
+    def __init__(self, connection: Connection) -> None:
+        super().__init__(logging.WARNING)
+        self._connection = connection
+        self._sending = threading.Lock()
+
+    def emit(self, record: logging.LogRecord) -> None:
+        self.send(None, self.format(record), None)
+
+    def send(self, number: int | None, value: object, error: HaloForgeError | None) -> None:
+        with self._sending, suppress(OSError):  # the parent has ended
+            self._connection.send((number, value, error))
+
+    def answer(
+        self, target: object, after: Future[None] | None, number: int | None, method: str, arguments: tuple[object, ...]
+    ) -> None:
+        if after is not None:
+            wait([after])
+        value, error = None, None
+        try:
+            value = getattr(target, method)(*arguments)
+        except BaseException as raised:  # the caller waits for an answer, whatever has happened
+            error = sendable(raised)
+        if number is not None:
+            self.send(number, value, error)
+
+
+def sendable(error: BaseException) -> HaloForgeError:
+    """An exception as one of `halo_forge.errors`, which another process can unpickle without importing more."""
+    if not isinstance(error, HaloForgeError):
+        return JudgeError(f"{type(error).__name__}: {first_line(error)}")
+    public: type[HaloForgeError] = next(kind for kind in type(error).__mro__ if kind.__module__ == errors.__name__)
+    return public(str(error))
+
+
+def _serve(descriptor: int, factory: str) -> None:
+    os.set_inheritable(descriptor, False)
+    connection = Connection(descriptor)
+    parent = _Parent(connection)
+    logging.getLogger("halo_forge").addHandler(parent)
+    for number in (signal.SIGINT, signal.SIGTERM):  # a scheduler sends them to every process, and the parent decides
+        signal.signal(number, lambda *_: None)
+    threads = ThreadPoolExecutor(_MAX_THREADS)
+    latest = WeakValueDictionary[int, Future[None]]()  # of the calls that are in order with each other
+    try:
+        with resolve_name(factory)(*connection.recv()) as target, suppress(EOFError, OSError):
+            while message := connection.recv_bytes():
+                order, *call = pickle.loads(message)
+                answering = threads.submit(parent.answer, target, latest.get(order), *call)
+                if order is not None:
+                    latest[order] = answering
+    except Exception as error:
+        parent.send(_OPENING, None, sendable(error))
+    os._exit(0)  # without waiting for calls that are under way
+
+
+if __name__ == "__main__":
+    _serve(int(sys.argv[1]), sys.argv[2])

@@ -1,0 +1,102 @@
+"""`Host` keeps the open workspaces of one process. Its methods take and return plain data, so they can be called from
+another process or machine.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass, field
+
+from halo_forge.errors import JudgeError
+from halo_forge.sandbox.base import ThreadCancel
+from halo_forge.solvers.episodes.workspaces import Shell, Workspaces
+from halo_forge.tasks.opening import open_judge
+from halo_forge.tasks.shell import AgentWorkspaces
+from halo_forge.types import Answer, CommandResult, Problem
+from halo_forge.verifiers.config import JudgeConfig
+
+
+@dataclass(slots=True)
+class _Episode:
+    has_started: bool = False
+    shell: Shell | None = None
+    held: ExitStack = field(default_factory=ExitStack)
+    lock: threading.Lock = field(default_factory=threading.Lock)
+    is_closing: threading.Event = field(default_factory=threading.Event)
+
+
+class Host:
+    """Open workspaces, by keys that the caller chooses. Safe to use from several threads at once.
+
+    The methods raise `JudgeError` if the sandbox fails, and `Cancelled` if the episode is closed meanwhile.
+    """
+
+    def __init__(self, workspaces: Workspaces, cancel: ThreadCancel | None = None) -> None:
+        """With the sandbox's `cancel`, closing an episode kills its command instead of waiting for it."""
+        self._workspaces = workspaces
+        self._cancel = cancel or ThreadCancel()
+        self._episodes: dict[int, _Episode] = {}
+
+    def open(self, key: int, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> str:
+        """Open a workspace as `Workspaces.open` does, and return its path. Close the episode even if this fails."""
+        self._episodes.setdefault(key, _Episode()).has_started = True
+        with self._turn(key) as episode:
+            episode.shell = episode.held.enter_context(self._workspaces.open(problem, path, env, cpu_s))
+            return episode.shell.path
+
+    def run(self, key: int, command: str) -> CommandResult:
+        """See `Shell.run`."""
+        with self._turn(key) as episode:
+            assert episode.shell is not None
+            return episode.shell.run(command)
+
+    def answer(self, key: int, submitted: str | None) -> Answer:
+        """See `Shell.answer`."""
+        with self._turn(key) as episode:
+            assert episode.shell is not None
+            return episode.shell.answer(submitted)
+
+    def close_episode(self, key: int) -> None:
+        """Remove an episode's workspace, if it has one."""
+        episode = self._episodes.setdefault(key, _Episode())
+        episode.is_closing.set()
+        with episode.lock:
+            episode.held.close()
+            if episode.has_started:  # otherwise this call has overtaken `open`, which has to find the episode closed
+                self._episodes.pop(key, None)
+
+    def close(self) -> None:
+        """Remove all workspaces."""
+        self._cancel.set()
+        for key in tuple(self._episodes):
+            self.close_episode(key)
+
+    @contextmanager
+    def _turn(self, key: int) -> Iterator[_Episode]:
+        episode = self._episodes.get(key)
+        if episode is None:
+            raise JudgeError("the episode is closed")
+        with episode.lock:
+            if episode.is_closing.is_set():
+                raise JudgeError("the episode is closed")
+            before = self._cancel.use(episode.is_closing)
+            try:
+                yield episode
+            finally:
+                self._cancel.use(before)
+
+
+@contextmanager
+def open_host(config: JudgeConfig) -> Iterator[Host]:
+    """A host with a sandbox of its own, for a child process. Its parent checks the problems' references."""
+    cancel = ThreadCancel()
+    with open_judge(config, cancel) as opened:
+        # Where a project's setup is stored depends on the versions of its language's tools.
+        def prepare(problem: Problem) -> None:
+            if problem.project is not None:
+                opened.prepare_once(problem.language)
+
+        with closing(Host(AgentWorkspaces(opened.tasks, check=prepare), cancel)) as host:
+            yield host

@@ -1,0 +1,41 @@
+"""Decides how many episodes of a run are played at once, and where their workspaces are. No episode is played here."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+
+from halo_forge.hosts.local import LocalHosts
+from halo_forge.hosts.placing import HostedWorkspaces
+from halo_forge.hosts.room import OF_A_PROGRAM, OF_A_SHELL, room
+from halo_forge.plan import EpisodePlan
+from halo_forge.runs.judging import Judging
+from halo_forge.runs.spec import RunSpec
+from halo_forge.solvers.base import AgentSettings
+
+_DEFAULT_MOST = 32  # of our own loop; each has a workspace
+_PROGRAMS_PER_WORKER = 2  # by default. A program takes up to 1 GB, and times its commands by the clock
+
+
+def plan_episodes(spec: RunSpec, agent: AgentSettings, lanes: int | None, episodes: int) -> EpisodePlan:
+    """How the remaining `episodes` are played, on an engine that takes `lanes` conversations if that is known."""
+    is_program = agent.program is not None
+    on_nodes = spec.uses_ray and not is_program
+    wanted = spec.concurrency or (_PROGRAMS_PER_WORKER * spec.worker_count if is_program else _DEFAULT_MOST)
+    wanted = min(wanted, episodes, lanes or wanted)
+    if on_nodes:
+        return EpisodePlan(wanted, on_nodes=True)
+    here = room(spec.worker_count, OF_A_PROGRAM if is_program else OF_A_SHELL)
+    fewer = f"fewer than {wanted}, because {here.limit}" if here.episodes < wanted else None
+    return EpisodePlan(min(wanted, here.episodes), others_only_judge=spec.cluster is not None, why_fewer=fewer)
+
+
+@contextmanager
+def open_workspaces(judging: Judging, cancel: threading.Event, at_once: int | None) -> Iterator[HostedWorkspaces]:
+    """The workspaces for our own loop: on the nodes of the run's Ray cluster, or else on this machine."""
+    if judging.nodes is not None:
+        yield HostedWorkspaces(judging.nodes.place)
+        return
+    with closing(LocalHosts(judging.tasks, judging.config, judging.local_workers, cancel, at_once)) as hosts:
+        yield HostedWorkspaces(hosts.place)
