@@ -25,7 +25,8 @@ if TYPE_CHECKING:
     )
     from halo_forge.comparison import Comparison, Leaderboard
     from halo_forge.comparison.decision import Decision
-    from halo_forge.errors import HaloForgeError, UserError
+    from halo_forge.environment import Environment
+    from halo_forge.errors import HaloForgeError, JudgeError, UserError
     from halo_forge.exporting.spec import DataExport
     from halo_forge.from_repo.spec import RepositorySet
     from halo_forge.judge import Judge
@@ -40,8 +41,10 @@ __all__ = [
     "DataExport",
     "Decision",
     "DryRun",
+    "Environment",
     "HaloForgeError",
     "Judge",
+    "JudgeError",
     "Leaderboard",
     "RepositorySet",
     "Result",
@@ -65,8 +68,10 @@ _MODULES = {
     "DataExport": "exporting.spec",
     "Decision": "comparison.decision",
     "DryRun": "plan",
+    "Environment": "environment",
     "HaloForgeError": "errors",
     "Judge": "judge",
+    "JudgeError": "errors",
     "Leaderboard": "comparison",
     "RepositorySet": "from_repo.spec",
     "Result": "result",

@@ -22,7 +22,8 @@ from e2e.conftest import HALO_FORGE, Answer, CommandLine
 from halo_forge.problems import load_problems
 from support.agents import FIX, project, scripted
 from support.environments import make_environment
-from support.patience import SOON_S
+from support.histories import commit, write
+from support.patience import LONG_S, SOON_S
 from support.ray_cluster import ADDRESS, RayCluster, can_be_started, kill, ray_cluster
 from support.serving import serving
 
@@ -320,3 +321,110 @@ def test_a_server_judges_the_patches_of_an_agent(halo: CommandLine) -> None:
         )
     assert [verdict[2] for verdict in verdicts(halo, "r")] == ["accepted", "wrong_answer"], answer.err
     assert sum(halo.json("r.json")["run"]["cluster"]["machines"].values()) == 2
+
+
+@contextmanager
+def named_nodes(cluster: RayCluster, **envs: Mapping[str, str]) -> Iterator[dict[str, subprocess.Popen[bytes]]]:
+    """Nodes with these host names, in place of the usual ones."""
+    for node in cluster.nodes:
+        kill(node)
+    nodes = {name: cluster.add_node(name=name, env=env) for name, env in envs.items()}
+    try:
+        yield nodes
+    finally:
+        for node in nodes.values():
+            if node.poll() is None:
+                kill(node)
+        cluster.nodes = [cluster.add_node(), cluster.add_node()]
+
+
+# Its model is a function, because the cluster has a network of its own.
+_PLAYS = """
+import os, sys, time, halo_forge as hf
+
+def model(messages):
+    commands = ["echo once >>/tmp/mark", sys.argv[1], "cat /tmp/mark"]
+    if len(messages) == 4 and os.path.exists("hold"):
+        open("held", "w").close()
+        while os.path.exists("hold"):
+            time.sleep(0.05)
+    step = len(messages) // 2 - 1
+    return f"```bash\\n{commands[step]}\\n```" if step < len(commands) else "Done."
+
+hf.run(model, "p.jsonl", agent=True, cluster="auto", output="r.json")
+"""
+_TRAINS = """
+import os, sys, time, halo_forge as hf
+
+with hf.Environment("p.jsonl", cluster="auto") as environment, hf.Environment("p.jsonl", cluster="auto") as second:
+    episodes = [environment.open("a") for _ in range(2)]
+    for episode in episodes:
+        episode.run(sys.argv[1])
+    open("held", "w").close()
+    while os.path.exists("hold"):
+        time.sleep(0.05)
+    for episode in episodes:
+        try:
+            print("reward", episode.verdict().score)
+        except hf.JudgeError as error:
+            print("no reward:", error)
+"""
+
+
+def run_script(halo: CommandLine, cluster: RayCluster, script: str, lost: subprocess.Popen[bytes] | None = None) -> str:
+    """Run a script in the cluster, and return its output. The node `lost` is killed while the script holds."""
+    output, hold = halo.directory / "output.txt", halo.directory / "hold"
+    if lost is not None:
+        hold.touch()
+    run = cluster.start("python", "-c", script, FIX, directory=halo.directory, output=output)
+    if lost is not None:
+        while not (halo.directory / "held").exists():
+            assert run.poll() is None, output.read_text()
+            time.sleep(0.05)
+        kill(lost)
+        hold.unlink()
+    assert run.wait(LONG_S) == 0, output.read_text()
+    return output.read_text()
+
+
+def test_the_commands_of_an_agent_run_on_the_nodes(halo: CommandLine, cluster: RayCluster) -> None:
+    halo.write("p.jsonl", project("a"))
+    assert "1 episode at once, on the nodes of the Ray cluster" in run_script(halo, cluster, _PLAYS)
+    result = halo.json("r.json")
+    assert (result["passed"], sum(result["run"]["cluster"]["commands"].values())) == (1, 3)
+
+
+@pytest.mark.nightly
+def test_the_episodes_of_a_lost_node_continue_on_another(halo: CommandLine, cluster: RayCluster) -> None:
+    halo.write("p.jsonl", *map(project, "abcd"))
+    with named_nodes(cluster, first={}, second={}) as nodes:
+        assert "first was lost" in run_script(halo, cluster, _PLAYS, lost=nodes["first"])
+    lines = halo.lines("r.samples.jsonl")
+    assert [(one["passed"], one["episode"]["steps"][2]["calls"][0]["output"][-7:]) for one in lines] == [
+        (True, "0\nonce\n")
+    ] * 4
+    assert halo.json("r.json")["run"]["cluster"]["commands"].keys() == {"first", "second"}
+
+
+@pytest.mark.nightly
+def test_a_trainers_episode_on_a_lost_node_gets_no_reward(halo: CommandLine, cluster: RayCluster) -> None:
+    halo.write("p.jsonl", project("a"))
+    with named_nodes(cluster, first={}, second={}) as nodes:
+        said = run_script(halo, cluster, _TRAINS, lost=nodes["first"])
+    assert (said.count("reward 1.0"), said.count("no reward: first was lost")) == (1, 1), said
+
+
+@pytest.mark.nightly
+@pytest.mark.skipif(shutil.which("node") is None, reason="needs node")
+def test_a_node_without_the_packages_of_a_commit_is_left_out(halo: CommandLine, cluster: RayCluster) -> None:
+    repository = halo.directory / "project"
+    test = 'console.log(`1..1\\n${require("./a.js") === %d ? "" : "not "}ok 1 - a`);\n'
+    commit(repository, "Start", {"package.json": "{}", "a.js": "module.exports = 1;\n", "a.test.js": test % 1})
+    commit(repository, "Export the number two", {"a.js": 'module.exports = require("two");\n', "a.test.js": test % 2})
+    write(repository, {"node_modules/two/index.js": "module.exports = 2;"})
+    made = halo("data", "from-repo", "project", "--commits", "--test", 'node a.test.js >"$REPORT"', "-o", "set")
+    assert made.status == 0, made.err
+    with named_nodes(cluster, bare={"XDG_CACHE_HOME": str(halo.directory / "cache")}, ready={}):
+        said = run_script(halo, cluster, _PLAYS.replace('"p.jsonl"', '"set"'))
+    assert re.search(r"bare is left out: it has no installed \w+ packages .* repeat data from-repo there", said), said
+    assert halo.json("r.json")["run"]["cluster"]["commands"] == {"ready": 3}

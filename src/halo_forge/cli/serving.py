@@ -2,21 +2,31 @@
 
 from __future__ import annotations
 
+import math
 import socket
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from ipaddress import ip_address
+from typing import TYPE_CHECKING
 
 from halo_forge.cli import STOPPED
 from halo_forge.cli.commands import given
 from halo_forge.cli.terminal import note, stoppable
 from halo_forge.cli.verbs.serve import ServeOptions
+from halo_forge.environment import SETTINGS, Environment
 from halo_forge.errors import UserError, pip_install, quote
 from halo_forge.judge import Judge
+from halo_forge.runs.fields import option
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.verifiers.config import JudgeConfig
 
+if TYPE_CHECKING:
+    from halo_forge.serve.sessions import Sessions
+
 _BACKLOG = 2048
+_SESSIONS, _SESSION_TIMEOUT_S = 256, 1800.0
+_OF_SESSIONS = ("sessions", "session_timeout", "max_steps", "agent_config", "allow_in_process")
 _END_TIMEOUT_S = 1  # for open requests, once the server is told to stop
 
 
@@ -43,12 +53,16 @@ def run_server(options: ServeOptions) -> int:
     if options.queue < 0:
         raise UserError(f"--queue {options.queue}: give 0 or more")
     with (
-        stoppable(),
         closing(listen(options.host, options.port)) as listener,
+        _open_sessions(options) as sessions,  # may build for minutes, and until then Ctrl-C ends the process at once
+        stoppable(),
         closing(Programs(config, workers)) as programs,
         closing(_ServerJudge(workers, config)) as judge,
     ):
-        app = JudgeServer(judge, programs, workers=workers, queue=options.queue, token=options.token).app()
+        server = JudgeServer(
+            judge, programs, workers=workers, queue=options.queue, token=options.token, sessions=sessions
+        )
+        app = server.app()
         host, port = listener.getsockname()[:2]
         if programs.notice is not None:
             note(f"note: {programs.notice}")
@@ -58,6 +72,32 @@ def run_server(options: ServeOptions) -> int:
         )
         uvicorn.Server(http).run(sockets=[listener])
     return STOPPED
+
+
+@contextmanager
+def _open_sessions(options: ServeOptions) -> Iterator[Sessions | None]:
+    from halo_forge.serve.sessions import Sessions
+
+    if options.prompts is None:
+        for name, value in given(options, _OF_SESSIONS).items():
+            if value is not False:
+                raise UserError(f"{option(name)} is for the episodes of an agent; add --prompts SET")
+        yield None
+        return
+    most = _SESSIONS if options.sessions is None else options.sessions
+    idle_s = _SESSION_TIMEOUT_S if options.session_timeout is None else options.session_timeout
+    if most < 1:
+        raise UserError(f"--sessions {most}: give 1 or more")
+    if not 1 <= idle_s < math.inf:
+        raise UserError(f"--session-timeout {idle_s:g}: give 1 or more seconds")
+    settings = given(options, SETTINGS)
+    with Environment(options.prompts, allow_in_process=options.allow_in_process, **settings) as environment:
+        if not environment.tools:
+            raise UserError(f"--agent-config {options.agent_config} has no tool calls, which NeMo Gym's agents need")
+        if (room := environment.max_episodes) is not None and room < most:
+            note(f"note: the open files (ulimit -Hn) and the free memory allow only {room} sessions at once")
+            most = room
+        yield Sessions(environment, most=most, idle_s=idle_s)
 
 
 def check_access(host: str, token: str | None) -> None:

@@ -64,13 +64,7 @@ class Settings:
             UserError: the row is invalid, or an answer could forge its verdict.
         """
         problem = read_row(row, self.defaults)
-        if problem.in_process and not self.allow_in_process:
-            raise UserError(
-                "a problem's tests run in the answer's own process, where training can learn to forge the verdict; "
-                "leave such problems out, or pass allow_in_process=True"
-            )
-        if problem.shares_process and not self.allow_in_process:
-            _warn_of_projects()
+        check_forgeable(problem, allow_in_process=self.allow_in_process)
         return problem if self.partial_credit else replace(problem, stop_at_first_failure=True)
 
     def reward(self, verdict: Verdict) -> float | None:
@@ -80,6 +74,17 @@ class Settings:
 
 
 _OWN = frozenset(setting.name for setting in fields(Settings)) - {"defaults"}
+
+
+def check_forgeable(problem: Problem, *, allow_in_process: bool) -> None:
+    """Raise `UserError` for a problem whose pass is easy to forge, and warn of a project, unless both are allowed."""
+    if problem.in_process and not allow_in_process:
+        raise UserError(
+            "a problem's tests run in the answer's own process, where training can learn to forge the verdict; "
+            "leave such problems out, or pass allow_in_process=True"
+        )
+    if problem.shares_process and not allow_in_process:
+        _warn_of_projects()
 
 
 @cache  # so that it warns once

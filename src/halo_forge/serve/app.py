@@ -13,8 +13,9 @@ import io
 import json
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import asdict
+from functools import partial
 from http import HTTPStatus
 from typing import Any
 
@@ -22,14 +23,14 @@ from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, Counter, G
 from pydantic import BaseModel, ValidationError
 from starlette.applications import Starlette
 from starlette.requests import ClientDisconnect, Request
-from starlette.responses import Response
+from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from halo_forge._util.json_errors import json_fault
 from halo_forge._util.json_size import BYTES_PER_VALUE, count_values
 from halo_forge.cluster.node import Installation, installed_version
 from halo_forge.dependencies.store import installed
-from halo_forge.errors import ToolchainError, UserError
+from halo_forge.errors import JudgeError, ToolchainError, UserError
 from halo_forge.judge import Judge
 from halo_forge.problems.wire import WireProblem
 from halo_forge.rewards import answer_of, problem_of
@@ -37,6 +38,8 @@ from halo_forge.rewards.episodes import to_judge
 from halo_forge.rewards.settings import Settings
 from halo_forge.serve import run_code
 from halo_forge.serve.programs import Programs
+from halo_forge.serve.refused import Refused
+from halo_forge.serve.sessions import COOKIE, Sessions
 from halo_forge.types import JSONObject, Language, Problem, Sample, SampleForm, Verdict
 from halo_forge.version import __version__
 
@@ -49,6 +52,7 @@ _CLIENT_LEFT = 499  # nginx's status for this case; only the metrics see it
 _UNSHOWN = ("problem_id", "index", "program", "same_as", "errors")  # fields of a verdict that only runs need
 
 Handler = Callable[[bytes], Awaitable[Any]]
+"""Takes a request's body, and returns a response or its JSON."""
 
 
 class RewardRequest(BaseModel):
@@ -81,19 +85,30 @@ class ToolsRequest(BaseModel):
 class JudgeServer:
     """Answers HTTP requests, using a `Judge` and a `Programs` runner. The caller closes both."""
 
-    def __init__(self, judge: Judge, programs: Programs, *, workers: int, queue: int, token: str | None = None) -> None:
+    def __init__(
+        self,
+        judge: Judge,
+        programs: Programs,
+        *,
+        workers: int,
+        queue: int,
+        token: str | None = None,
+        sessions: Sessions | None = None,
+    ) -> None:
         """Create the server.
 
         Args:
             workers: how many answers the judge judges at the same time.
             queue: how many further requests may wait.
             token: if given, every request except ``/health`` has to include it.
+            sessions: if given, they are offered through NeMo Gym's routes.
         """
         self._judge = judge
         self._programs = programs
         self._workers = workers
         self._limit = workers + queue
         self._token = token
+        self._sessions = sessions
         self._open = 0
         self._open_bytes = 0
         self._registry = CollectorRegistry()
@@ -116,6 +131,10 @@ class JudgeServer:
         Gauge("halo_forge_open_requests", "Requests that wait or are worked on.", registry=self._registry).set_function(
             lambda: self._open
         )
+        if sessions is not None:
+            Gauge("halo_forge_open_sessions", "Episodes of agents.", registry=self._registry).set_function(
+                sessions.__len__
+            )
 
     def app(self) -> Starlette:
         """The ASGI application."""
@@ -129,19 +148,74 @@ class JudgeServer:
                 self._route("/get_reward", self._get_reward, when_full=HTTPStatus.SERVICE_UNAVAILABLE),
                 Route("/health", self._health),
                 Route("/metrics", self._metrics),
+                *(() if self._sessions is None else self._session_routes(self._sessions)),
             ],
+            lifespan=self._expiring_sessions,
             max_body_size=MAX_BODY_BYTES,
         )
 
     def _route(self, path: str, handler: Handler, *, when_full: HTTPStatus) -> Route:
         async def answer(request: Request) -> Response:
-            started = time.monotonic()
-            response = await self._answer(request, handler, when_full)
-            self._requests.labels(path, response.status_code).inc()
-            self._seconds.labels(path).observe(time.monotonic() - started)
-            return response
+            return await self._counted(path, request, handler, when_full)
 
         return Route(path, answer, methods=["POST"])
+
+    async def _counted(
+        self, path: str, request: Request, handler: Handler, when_full: HTTPStatus = HTTPStatus.SERVICE_UNAVAILABLE
+    ) -> Response:
+        started = time.monotonic()
+        response = await self._answer(request, handler, when_full)
+        self._requests.labels(path, response.status_code).inc()
+        self._seconds.labels(path).observe(time.monotonic() - started)
+        # NeMo Gym's agents keep only the cookies of the latest response, and post to any route that the model names.
+        if (session := request.cookies.get(COOKIE)) is not None and "set-cookie" not in response.headers:
+            response.set_cookie(COOKIE, session)
+        return response
+
+    def _session_routes(self, sessions: Sessions) -> list[Route]:
+        """NeMo Gym's routes. Its agents post a tool call to the tool's name, whichever the model has written."""
+
+        async def rows(request: Request) -> Response:
+            if not self._is_allowed(request):
+                return _error(HTTPStatus.UNAUTHORIZED, "the token is missing or wrong")
+            return Response("".join(f"{json.dumps(row)}\n" for row in sessions.rows()), media_type="application/jsonl")
+
+        async def seed(body: bytes) -> Response:
+            response = _json_response({})
+            response.set_cookie(COOKIE, sessions.seed(_json_object(body)))
+            return response
+
+        async def verify(request: Request) -> Response:
+            return await self._counted("/verify", request, partial(self._verify, sessions, request.cookies.get(COOKIE)))
+
+        async def call(request: Request) -> Response:
+            name = request.cookies.get(COOKIE)
+            handler = partial(_call_tool, sessions, name, request.path_params["tool"])
+            response = await self._counted("/TOOL", request, handler)
+            if response.status_code not in (HTTPStatus.OK, HTTPStatus.UNAUTHORIZED):
+                said = bytes(response.body).decode() or "the client did not wait for it"
+                sessions.fail(name, f"a tool call got HTTP status {response.status_code}: {said}")
+            return response
+
+        return [
+            Route("/rows", rows),
+            self._route("/seed_session", seed, when_full=HTTPStatus.SERVICE_UNAVAILABLE),
+            Route("/verify", verify, methods=["POST"]),
+            Route("/{tool:path}", call, methods=["POST"]),
+        ]
+
+    async def _verify(self, sessions: Sessions, name: str | None, body: bytes) -> JSONObject:
+        row = _json_object(body)
+        verdict = await sessions.verify(name, row)
+        self._results.labels("/verify", verdict.outcome).inc()
+        return {**row, "reward": verdict.score, "outcome": verdict.outcome}  # NeMo Gym wants the request back
+
+    @asynccontextmanager
+    async def _expiring_sessions(self, _: Starlette) -> AsyncIterator[None]:
+        expiring = None if self._sessions is None else asyncio.ensure_future(self._sessions.expire())
+        yield
+        if expiring is not None:
+            expiring.cancel()
 
     async def _answer(self, request: Request, handler: Handler, when_full: HTTPStatus) -> Response:
         if not self._is_allowed(request):
@@ -153,8 +227,9 @@ class JudgeServer:
         self._open += 1
         try:
             async with self._body(request, when_full) as body:
-                return _json_response(await _until_client_leaves(request, handler(body)))
-        except _Refused as refused:
+                answer = await _until_client_leaves(request, handler(body))
+                return answer if isinstance(answer, Response) else _json_response(answer)
+        except Refused as refused:
             return _error(refused.status, str(refused))
         except ClientDisconnect:
             return Response(status_code=_CLIENT_LEFT)
@@ -170,14 +245,14 @@ class JudgeServer:
             return _error(HTTPStatus.NOT_IMPLEMENTED, str(error))
         except UserError as error:
             return _error(HTTPStatus.UNPROCESSABLE_ENTITY, str(error))
-        except _NoVerdict as error:
+        except JudgeError as error:
             return _error(HTTPStatus.SERVICE_UNAVAILABLE, f"no verdict, and so no reward: {error}")
         finally:
             self._open -= 1
 
     @asynccontextmanager
     async def _body(self, request: Request, when_full: HTTPStatus) -> AsyncIterator[bytes]:
-        """A request's body, which counts towards `MAX_OPEN_BYTES` meanwhile. Raises `_Refused` past a limit."""
+        """A request's body, which counts towards `MAX_OPEN_BYTES` meanwhile. Raises `Refused` past a limit."""
         claimed = 0
 
         def claim(size: int) -> bool:
@@ -197,12 +272,12 @@ class JudgeServer:
                 else:
                     received.close()
             if not has_room:
-                raise _Refused(when_full, full)
+                raise Refused(when_full, full)
             body = received.getvalue()
             if (values := count_values(body, MAX_VALUES)) > MAX_VALUES:
-                raise _Refused(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request may have {MAX_VALUES:,} JSON values")
+                raise Refused(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request may have {MAX_VALUES:,} JSON values")
             if not claim(max(len(body), BYTES_PER_VALUE * values)):
-                raise _Refused(when_full, full)
+                raise Refused(when_full, full)
             yield body
         finally:
             self._open_bytes -= claimed
@@ -291,7 +366,7 @@ class JudgeServer:
         pairs = list(map(to_judge, answers, problems))
         for verdict in await self._verdicts("/get_reward", [one[0] for one in pairs], [one[1] for one in pairs]):
             if verdict.score is None:
-                raise _NoVerdict(verdict.detail)
+                raise JudgeError(verdict.detail)
             rewards.append(verdict.score)
         return rewards
 
@@ -312,16 +387,11 @@ class JudgeServer:
         return Response(generate_latest(self._registry), media_type=CONTENT_TYPE_LATEST)
 
 
-class _Refused(Exception):
-    """The request is past a limit."""
-
-    def __init__(self, status: HTTPStatus, message: str) -> None:
-        super().__init__(message)
-        self.status = status
-
-
-class _NoVerdict(Exception):
-    """The answer could not be judged; the message says why."""
+async def _call_tool(sessions: Sessions, name: str | None, tool: str, body: bytes) -> Response:
+    arguments = None
+    with suppress(UserError):  # the model has written them
+        arguments = _json_object(body)
+    return PlainTextResponse((await sessions.call(name, tool, arguments)).encode(errors="replace"))
 
 
 async def _until_client_leaves(request: Request, work: Awaitable[Any]) -> Any:

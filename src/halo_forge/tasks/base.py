@@ -63,6 +63,7 @@ class Kind:
         accepts: whether a problem is of this kind.
         describe: what an agent is told about a problem.
         open: makes the task, once for each judge. It must be quick, because every judge opens every kind.
+        path: where the workspace is, if the task does not leave that to the agent.
         typical_steps: of an episode, for the estimate in a plan.
         known_fault: why a problem cannot be judged on this machine, if that is known without running anything.
         normalised: a text that is equal for answers with the same code, so that a model is trained on only one of them;
@@ -75,6 +76,7 @@ class Kind:
     accepts: Callable[[Problem], bool]
     describe: Callable[[Problem], str]
     open: Callable[[TaskContext], Task]
+    path: str | None = None
     typical_steps: int = 6
     known_fault: Callable[[Problem], str | None] = lambda problem: None
     normalised: Callable[[Problem, Sample, Normalise], str | None] = _whole_text

@@ -7,18 +7,19 @@ from typing import Annotated, ClassVar
 
 import typer
 
-from halo_forge.cli.options import JudgingOptions
+from halo_forge.cli.options import JudgingOptions, path_option
 
 HELP = """\
 Judge answers and run programs for others, over HTTP.
 
 It speaks SandboxFusion's /run_code, for verl and others, and has /judge, /get_reward, /health and /metrics
-(docs/reference/serve.md).
+(docs/reference/serve.md). With --prompts, it also offers episodes of an agent through NeMo Gym's routes.
 
 \b
 Examples:
   halo-forge serve
   halo-forge serve --port 8080 --workers 16 --python ENV
+  halo-forge serve --prompts mine
 
 Exit status: 2 a mistake in the command, 130 stopped.
 """
@@ -44,3 +45,22 @@ class ServeOptions(JudgingOptions):
         typer.Option(envvar="HALO_FORGE_TOKEN", help="The secret that every request must carry.", show_default=False),
     ] = None
     queue: Annotated[int, typer.Option(help="Requests that may wait; further ones are refused.")] = 1024
+    prompts: Annotated[
+        str | None, path_option("--prompts", "-p", metavar="SET", help="Offer these problems as episodes of an agent.")
+    ] = None
+    sessions: Annotated[
+        int | None, typer.Option(metavar="N", help="Episodes that may be open at once.", show_default="256")
+    ] = None
+    session_timeout: Annotated[
+        float | None,
+        typer.Option(metavar="S", help="Close an episode after this long without a request.", show_default="1800"),
+    ] = None
+    max_steps: Annotated[
+        int | None, typer.Option(metavar="N", help="The most commands of one episode.", show_default="100")
+    ] = None
+    agent_config: Annotated[
+        str | None, path_option(metavar="FILE", help="Take prompts and limits from a YAML file of mini-swe-agent.")
+    ] = None
+    allow_in_process: Annotated[
+        bool, typer.Option("--allow-in-process", help="Allow problems whose tests run in the answer's process.")
+    ] = False

@@ -92,5 +92,6 @@ KIND = Kind(
     accepts=lambda problem: problem.instance is not None,
     describe=lambda problem: problem.prompt,
     open=InstanceTask,
+    path=TREE,
     typical_steps=40,
 )
