@@ -8,17 +8,21 @@ exit codes, the outputs, the final patch and the verdict are compared with the r
 RESULTS has trajs/ID/ID.traj.json and logs/ID/report.json. The trajectories have to be of mini-swe-agent 1.
 
 With ``--agent-program NAME``, the recorded commands go through that program's shell tool, and only the patches and the
-verdicts are compared.
+verdicts are compared. With ``--environment``, they go through `hf.Environment`. With ``--two-nodes``, the run uses
+two Ray nodes on this machine, and one of them is killed on the way; that needs root.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
+import os
 import re
 import sys
 import tempfile
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -27,8 +31,10 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 import halo_forge as hf
 from support.agents import is_probe, said, scripted
 from support.programs import in_order, reply, shell
+from support.ray_cluster import ADDRESS, kill, ray_cluster
 from support.serving import Act, Body, serving
 
+KILLED_AFTER_LINES = 200  # of the run's steps; each step has two
 EXIT_CODE = re.compile(r"<returncode>(-?\d+)</returncode>")
 COMMAND = re.compile(r"```bash\s*\n(.*?)\n```", re.S)
 # The length of blob names depends on the size of the repository, and the title of a hunk on git's attributes.
@@ -85,26 +91,82 @@ def through_program(program: str, recorded: dict[str, dict[str, Any]]) -> Callab
     return act
 
 
-def replay(results: Path, ids: list[str], sandbox: str, output: str | Path, program: str | None = None) -> list[str]:
-    """Replay these trajectories. Returns a line for each kind of thing that was compared."""
+@contextmanager
+def recorded_settings(results: Path, ids: list[str]) -> Iterator[tuple[dict[str, Any], Path, Path]]:
+    """The trajectories by their ids, and the files for ``agent_config`` and ``only``."""
     recorded = {name: json.loads((results / f"trajs/{name}/{name}.traj.json").read_text()) for name in ids}
+    with tempfile.TemporaryDirectory() as directory:
+        config, only = Path(directory, "config.yaml"), Path(directory, "ids.txt")
+        config.write_text(json.dumps(recorded[ids[0]]["info"]["config"]))  # JSON is YAML
+        only.write_text("\n".join(ids))
+        yield recorded, config, only
+
+
+def replay(
+    results: Path, ids: list[str], sandbox: str, output: str | Path, program: str | None = None, **more: Any
+) -> list[str]:
+    """Replay these trajectories, with `more` settings. Returns a line for each kind of thing that was compared."""
+    with recorded_settings(results, ids) as (recorded, config, only):
+        rule = through_own_loop(recorded) if program is None else through_program(program, recorded)
+        settings = {"only": only, "sandbox": sandbox, "output": output, "concurrency": 1, "workers": 1, **more}
+        settings |= {"agent_config": config} if program is None else {"agent_program": program}
+        with serving(rule, context=1_000_000) as server:
+            result = hf.run(server.url, "swe-bench-verified", **settings)
+    return agreement(results, recorded, result.records(), is_own_loop=program is None)
+
+
+def replay_in_environment(results: Path, ids: list[str], sandbox: str) -> list[str]:
+    """Like `replay`, without a run or a server. A reply without exactly one command runs nothing."""
+    records = []
+    with (
+        recorded_settings(results, ids) as (recorded, config, only),
+        hf.Environment("swe-bench-verified", only=only, agent_config=config, sandbox=sandbox) as environment,
+    ):
+        for name, trajectory in recorded.items():
+            said = trajectory["messages"]
+            with environment.open(name) as episode:
+                messages = episode.messages
+                for message, recorded_answer in zip(said[2::2], said[3::2], strict=True):
+                    found = COMMAND.findall(message["content"])
+                    told = episode.run(found[0].strip()) if len(found) == 1 else recorded_answer["content"]
+                    messages += [message, {"content": told}]
+                ending = {"steps": len(messages[2::2]), "text": episode.patch(), "passed": episode.verdict().passed}
+            records.append({"problem_id": name, "messages": messages, **ending})
+    return agreement(results, recorded, records, is_own_loop=True)
+
+
+def replay_on_two_nodes(results: Path, ids: list[str], sandbox: str, output: Path) -> list[str]:
+    """Run this script again inside a new cluster, and kill a node. Returns what the script has printed."""
+    log, steps = output.with_suffix(".log"), output.with_suffix(".steps.jsonl")
+    with ray_cluster(nodes=0) as cluster:
+        lost, _ = cluster.add_node(name="lost"), cluster.add_node(name="kept")
+        options = ("--sandbox", sandbox, "--output", str(output), "--cluster", ADDRESS)
+        run = cluster.start(sys.executable, os.path.abspath(__file__), str(results), *ids, *options, output=log)
+        while run.poll() is None and not (steps.exists() and steps.read_bytes().count(b"\n") >= KILLED_AFTER_LINES):
+            time.sleep(0.5)
+        kill(lost)
+        run.wait()
+    return [log.read_text(), f"cluster: {json.loads(output.read_text())['run']['cluster']}"]
+
+
+def through_own_loop(recorded: dict[str, dict[str, Any]]) -> Callable[[int, Body], Act]:
+    """The rule of a server that repeats each trajectory's replies."""
     scripts = {}
     for one in recorded.values():
         task = one["messages"][1]["content"].partition("</pr_description>")[0]
         scripts[task] = [said(message["content"]) for message in one["messages"][2::2]]
-    rule = scripted(scripts) if program is None else through_program(program, recorded)
-    with tempfile.TemporaryDirectory() as directory, serving(rule, context=1_000_000) as server:
-        config, only = Path(directory, "config.yaml"), Path(directory, "ids.txt")
-        config.write_text(json.dumps(recorded[ids[0]]["info"]["config"]))  # JSON is YAML
-        only.write_text("\n".join(ids))
-        settings = {"only": only, "sandbox": sandbox, "output": output}
-        settings |= {"agent_config": config} if program is None else {"agent_program": program}
-        result = hf.run(server.url, "swe-bench-verified", concurrency=1, workers=1, **settings)
+    return scripted(scripts)
+
+
+def agreement(
+    results: Path, recorded: dict[str, dict[str, Any]], records: list[dict[str, Any]], *, is_own_loop: bool
+) -> list[str]:
+    """A line for each kind of thing that is compared."""
     rows = []
-    for record in result.records():
+    for record in records:
         name = record["problem_id"]
         resolved = json.loads((results / f"logs/{name}/report.json").read_text())["resolved"]
-        rows.append(compared(record, recorded[name], resolved, is_own_loop=program is None))
+        rows.append(compared(record, recorded[name], resolved, is_own_loop=is_own_loop))
     return [
         f"{kind}: {sum(row[kind][0] for row in rows)} of {sum(row[kind][1] for row in rows)} equal" for kind in rows[0]
     ]
@@ -116,9 +178,20 @@ def main() -> None:
     parser.add_argument("ids", nargs="+")
     parser.add_argument("--sandbox", default="auto")
     parser.add_argument("--agent-program")
-    parser.add_argument("--output", default="replay.json")
+    parser.add_argument("--output", type=Path, default="replay.json")
+    parser.add_argument("--environment", action="store_true")
+    parser.add_argument("--two-nodes", action="store_true")
+    parser.add_argument("--cluster", help="a running Ray cluster")
     given = parser.parse_args()
-    print(*replay(given.results, given.ids, given.sandbox, given.output, given.agent_program), sep="\n")
+    chosen = (given.results.resolve(), given.ids, given.sandbox)
+    if given.environment:
+        lines = replay_in_environment(*chosen)
+    elif given.two_nodes:
+        lines = replay_on_two_nodes(*chosen, given.output.resolve())
+    else:
+        more = {} if given.cluster is None else {"cluster": given.cluster, "concurrency": 4}
+        lines = replay(*chosen, given.output, given.agent_program, **more)
+    print(*lines, sep="\n")
 
 
 if __name__ == "__main__":

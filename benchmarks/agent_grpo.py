@@ -1,0 +1,41 @@
+"""Does TRL's GRPO learn from `Environment.for_trl`? Each seed is also trained with shuffled rewards, as a control.
+
+python benchmarks/agent_grpo.py [--steps N] [--seeds N]
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from pathlib import Path
+from statistics import mean
+
+sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
+
+from machine import measured_on
+
+import halo_forge as hf
+from support.tiny_agent import PROBLEMS, taught_model, trained_rewards
+
+SHOWN_STEPS = 3
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--steps", type=int, default=10)
+    parser.add_argument("--seeds", type=int, default=3)
+    options = parser.parse_args()
+    print(measured_on(), end="\n\n")
+    print(f"| seed | rewards | first step | last {SHOWN_STEPS} steps | each step |\n|--:|---|--:|--:|---|")
+    with hf.Environment(PROBLEMS, allow_in_process=True) as environment:
+        taught = taught_model(environment)
+        for seed in range(1, options.seeds + 1):
+            for shuffles in (False, True):
+                rewards = trained_rewards(environment, *taught, seed=seed, steps=options.steps, shuffles=shuffles)
+                figures = f"{rewards[0]:.2f} | {mean(rewards[-SHOWN_STEPS:]):.2f}"
+                each = " ".join(f"{reward:.2f}" for reward in rewards)
+                print(f"| {seed} | {'shuffled' if shuffles else 'real'} | {figures} | {each} |", flush=True)
+
+
+if __name__ == "__main__":
+    main()
