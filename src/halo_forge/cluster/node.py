@@ -8,7 +8,7 @@ from __future__ import annotations
 import functools
 import hashlib
 import os
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -18,13 +18,12 @@ from typing import Any
 from halo_forge._util.remote import sendable
 from halo_forge.cluster.dispatch import SampleToJudge
 from halo_forge.dependencies import store
-from halo_forge.errors import HaloForgeError, JudgeError, ToolchainError, quote
+from halo_forge.errors import HaloForgeError, ToolchainError
 from halo_forge.hosts.host import Host
 from halo_forge.hosts.room import Room, room
 from halo_forge.sandbox.base import ThreadCancel, Tier
 from halo_forge.tasks.opening import open_judge
-from halo_forge.tasks.registry import Tasks
-from halo_forge.tasks.repository.origins import commit_origin
+from halo_forge.tasks.other_machines import check_installed_packages
 from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Language, Problem, Verdict
 from halo_forge.verifiers.config import JudgeConfig
@@ -97,7 +96,7 @@ class NodeJudge:
         for dependency in opened.tasks.dependencies(list(problems.values())):
             dependency.prepare()
             tools |= store.versions([dependency])
-        _check_installed_packages(opened.tasks, problems.values())
+        check_installed_packages(opened.tasks, problems.values())
         try:
             self._host = Host(AgentWorkspaces(opened.tasks), cancel)
             for_episodes = room(threads, memory_share=min(1.0, threads / len(os.sched_getaffinity(0))))
@@ -122,30 +121,6 @@ class NodeJudge:
 
     def ping(self) -> None:
         """Do nothing. A successful call shows that the process is alive."""
-
-
-def _check_installed_packages(tasks: Tasks, problems: Iterable[Problem]) -> None:
-    """Raise `ToolchainError` if tasks from commits fail here, and their packages are not known to be installed.
-
-    The user installs those packages, so no version shows that they are missing. A project may need none, though.
-    """
-    by_origin: dict[tuple[str, str], list[Problem]] = {}
-    for problem in problems:
-        if problem.fault is None and problem.project is not None and (commit := problem.project.commit) is not None:
-            for ecosystem in commit.ecosystems:
-                by_origin.setdefault((commit.origin, ecosystem), []).append(problem)
-    for (key, ecosystem), own in by_origin.items():
-        origin = commit_origin(key)
-        if origin is not None and all(map(os.path.isdir, origin.installed.get(ecosystem, ()))):
-            continue
-        for problem in (own[0], own[-1]):
-            try:
-                tasks.of(problem).check(problem)
-            except JudgeError as error:
-                raise ToolchainError(
-                    f"it has no installed {ecosystem} packages for {quote(problem.id)}, whose reference fails there; "
-                    "install the repository's dependencies on that machine, and repeat data from-repo there"
-                ) from error
 
 
 @dataclass(frozen=True, slots=True)

@@ -95,7 +95,7 @@ def open_host(config: JudgeConfig) -> Iterator[Host]:
     with open_judge(config, cancel) as opened:
         # Where a project's setup is stored depends on the versions of its language's tools.
         def prepare(problem: Problem) -> None:
-            if problem.project is not None:
+            if problem.is_tree:
                 opened.prepare_once(problem.language)
 
         with closing(Host(AgentWorkspaces(opened.tasks, check=prepare), cancel)) as host:
