@@ -298,6 +298,8 @@ class CompiledVerifier:
     def _compile_command(self, toolchain: Toolchain, names: Names, files: Mapping[str, bytes]) -> Command:
         spec = toolchain.spec
         limits = self.context.compile_limits(address_space=False)  # linkers have threads
+        if spec.warm is not None and toolchain.warm.is_relative_to(NO_DIRECTORY):
+            limits = replace(limits, cpu_s=limits.cpu_s + spec.warm.cpu_s_without)
         script = _RETURN_DIRECTORY if spec.product.endswith("/") else _RETURN_FILE if spec.product else _CALL
         call = toolchain.argv(spec.compile, names, limits)
         return Command(

@@ -53,11 +53,13 @@ class Warm:
         source: a program that uses what programs typically use.
         compile: a command, as in `CompiledLanguage`.
         product: the directory that the command creates, ending with ``/``. Other commands refer to it as ``{warm}``.
+        cpu_s_without: the CPU time that a compile gets in addition if those files are missing.
     """
 
     source: str
     compile: tuple[str, ...]
     product: str
+    cpu_s_without: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)

@@ -210,6 +210,7 @@ GO = CompiledLanguage(
         source="package main\n" + "".join(f'import _ "{name}"\n' for name in _PACKAGES) + "func main() {}\n",
         compile=("/bin/sh", "-c", _WARM_UP, "{go}", "{source}", "{flags}"),
         product=_CACHE,
+        cpu_s_without=120.0,  # since Go 1.20, the standard library comes without compiled packages
     ),
     address_space=False,
     stack_mb=8,  # enough, because the stacks of goroutines are on the heap
