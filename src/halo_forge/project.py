@@ -133,6 +133,30 @@ class Instance(Work):
         }
 
 
+@dataclass(frozen=True)
+class Roles:
+    """The files of a commit's task whose role is not the one that their name suggests.
+
+    Attributes:
+        sources: files that are named like tests, but belong to the project's own code.
+        supplied: further files and directories that come with the tests, such as their data.
+    """
+
+    sources: tuple[str, ...] = ()
+    supplied: tuple[str, ...] = ()
+
+    def comes_with_tests(self, path: str) -> bool:
+        """Whether the task supplies this file, so that no answer may write it."""
+        names = path.split("/")
+        if any("/".join(names[:end]) in self._supplied for end in range(1, len(names) + 1)):
+            return True
+        return comes_with_tests(path) and path not in self.sources
+
+    @cached_property
+    def _supplied(self) -> frozenset[str]:
+        return frozenset(self.supplied)
+
+
 @dataclass(frozen=True, slots=True)
 class Commit:
     """What a project has in addition if it was made from a commit (docs/reference/commits.md).
@@ -152,10 +176,12 @@ class Commit:
     roots: tuple[str, ...] = ()
     earlier_tests: Tree = Tree()
     deleted: tuple[str, ...] = ()
+    roles: Roles = Roles()
 
     def identity(self) -> dict[str, object]:
         """The fields that affect a verdict or an episode, as input for `halo_forge.types.Problem.hash`."""
-        return {"ecosystems": self.ecosystems, "roots": self.roots, "earlier_tests": self.earlier_tests.digest}
+        roles = {name: paths for name, paths in asdict(self.roles).items() if paths}
+        return {"ecosystems": self.ecosystems, "roots": self.roots, "earlier_tests": self.earlier_tests.digest, **roles}
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,7 +198,7 @@ class Project(Work):
         task: the problem's prompt without the files and the answer format, for an agent.
         shown: the paths or patterns of the files that an agent sees besides the editable ones, if `hidden` is not set.
         hidden: the paths, patterns or directories that an agent does not see; it sees all other files.
-        commit: set if the project was made from a commit. No answer may then write a file that `comes_with_tests`.
+        commit: set if the project was made from a commit. No answer may then write a file that comes with its tests.
     """
 
     tree: Tree
@@ -200,7 +226,7 @@ class Project(Work):
 
     def is_editable(self, path: str) -> bool:
         """Whether an answer may write this file."""
-        if self.commit is not None and comes_with_tests(path):
+        if self.commit is not None and self.commit.roles.comes_with_tests(path):
             return False
         return is_inside(path) and any(matches(path, pattern) for pattern in self.editable)
 
@@ -295,7 +321,7 @@ def is_test_file(path: str) -> bool:
 
 
 def comes_with_tests(path: str) -> bool:
-    """Whether a file is a test, configures the tests or declares dependencies, so that a commit's task supplies it."""
+    """Whether a file's name says that it is a test, configures the tests or declares dependencies; see `Roles`."""
     return is_test_file(path) or _TEST_SETUP.search(path) is not None
 
 

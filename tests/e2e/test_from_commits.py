@@ -137,8 +137,8 @@ def test_the_set_says_why_each_other_commit_is_left_out(made: Made) -> None:
     reasons = {name: record["reason"] for name, record in made.lines("left-out.jsonl").items()}
     assert reasons == {
         "root": "has no parent",
-        "merge": "is a merge",
-        "readme": "changes no source",
+        "merge": "changes no source",
+        "readme": "is a part of a merged branch",
         "short": "its message says too little",
         "passes": "no test goes from failing to passing",
         "private": "its tests need an unstated name or text",
@@ -211,7 +211,7 @@ def test_data_check_keeps_the_task(steady: Path, halo: CommandLine) -> None:
 @pytest.mark.parametrize(
     ("words", "cause"),
     [
-        (("calc", "-o", "mine", "--commits", "--since", "2025-01"), "was made with other --since"),
+        (("calc", "-o", "mine", "--show-tests"), "was made with other --show-tests"),
         (("calc", "-o", "new", "--commits", "--since", "2027-01"), "is after the newest commit"),
         (("calc", "-o", "new", "--test", "true"), "writes no report to $REPORT"),
         (("calc", "-o", "new", "--test", "true", "--tests", "tests"), "give the whole command with --test"),

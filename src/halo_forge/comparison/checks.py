@@ -13,6 +13,7 @@ from typing import Any
 
 from halo_forge.errors import quote_path
 from halo_forge.result import Result
+from halo_forge.results.caveats import VISIBLE_TESTS
 from halo_forge.results.revisions import judges_in_words, revisions_of
 from halo_forge.results.tries import AfterTries
 from halo_forge.sandbox.base import Tier, comparable_tier
@@ -43,7 +44,7 @@ def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> li
     settings = {path: name for path, name in _decisive(results).items() if not any_token_limit or path != _MAX_TOKENS}
     if any(isinstance(result, AfterTries) for result in results):
         settings[_FEEDBACK] = "feedback"
-    return [*_problems(finished), *_settings(results, settings), *_packages(results)]
+    return [*_visible_tests(finished), *_problems(finished), *_settings(results, settings), *_packages(results)]
 
 
 def token_limits(results: Sequence[Result]) -> list[str]:
@@ -86,6 +87,15 @@ def common_problems(results: Sequence[Result]) -> list[str]:
     """The problems that all results with counts have, in the order of the first such result."""
     known = [result.problems for result in results if result.problems is not None]
     return [name for name in known[0] if all(name in problems for problems in known[1:])] if known else []
+
+
+def _visible_tests(results: Sequence[Result]) -> Iterator[str]:
+    kinds = {
+        result.path: "visible" if any(caveat.kind == VISIBLE_TESTS for caveat in result.caveats) else "hidden"
+        for result in results
+    }
+    if len(set(kinds.values())) > 1:
+        yield _values_by_file("the tests that judge an agent", kinds)
 
 
 def _problems(results: Sequence[Result]) -> Iterator[str]:

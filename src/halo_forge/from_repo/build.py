@@ -14,6 +14,7 @@ from pathlib import Path
 from halo_forge.errors import Cancelled, StoreError, UserError, quote_path
 from halo_forge.events import Counted, Done, Listener, Note
 from halo_forge.from_repo.commits.build import make_from_commits
+from halo_forge.from_repo.commits.runners import RUNNERS
 from halo_forge.from_repo.files import Snapshot, import_roots, read_repository
 from halo_forge.from_repo.folder import TREE, Manifest, SetFolder
 from halo_forge.from_repo.history import History
@@ -48,6 +49,8 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
         )
     try:
         request = SetRequest.of(spec)
+        if (refusal := request.history.refusal) is not None and not _wants_commits(request):
+            listener(Note(f"note: all files are used as they are, because {refusal}"))
         of_functions = None if _wants_commits(request) else _make_from_functions(request, listener, cancel)
         folder, untried = of_functions or make_from_commits(request, listener, cancel)
     except Cancelled:
@@ -68,15 +71,22 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
 
 def _wants_commits(request: SetRequest) -> bool:
     """Whether the user asks for commits, or the names of the files show that there is no Python function to use."""
-    if request.spec.commits or request.spec.test is not None:
+    spec = request.spec
+    if spec.commits or spec.show_tests or spec.test is not None or spec.describe is not None:
         return True
     if not request.history.tracked:
-        return False
+        return request.history.refusal is not None and not any(request.root.rglob("*.py"))
     paths = request.history.tracked | request.history.untracked
     if not any(path.endswith(".py") and not is_test(path) for path in paths):
         return True
     # A project in another language may have some scripts in Python.
-    return request.spec.python is None and not any(path.endswith(".py") and is_test(path) for path in paths)
+    if request.python is None and any(runner.manifest in paths for runner in RUNNERS.values()):
+        return not paths & {"pyproject.toml", "setup.py"} or not any(map(_is_python_test, paths))
+    return spec.python is None and not any(map(_is_python_test, paths))
+
+
+def _is_python_test(path: str) -> bool:
+    return path.endswith(".py") and is_test(path)
 
 
 def _make_from_functions(

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 
+from halo_forge.dependencies.installed.python import mapped_directories
 from halo_forge.errors import UserError, quote_path
 from halo_forge.from_repo.history import History
 from halo_forge.problems.projects.tree import LEFT_OUT, MAX_FILES, MAX_MB
@@ -89,7 +90,8 @@ def is_secret(name: str) -> bool:
 
 def import_roots(root: Path, tree: Tree, python: Interpreter) -> tuple[str, ...]:
     """The directories for ``sys.path``: those of an editable install, ``src`` and the like, and the tree's root."""
-    installed = (Path(os.path.realpath(directory)) for directory in python.directories)
+    directories = [*python.directories, *map(str, mapped_directories(python.directories))]
+    installed = (Path(os.path.realpath(one)) for one in directories)
     named = [path.relative_to(root).as_posix() for path in installed if root in path.parents]
     usual = [name for name in _SOURCE_DIRECTORIES if f"{name}/__init__.py" not in tree.files]
     sources = [path for path in tree.files if path.endswith(".py")]

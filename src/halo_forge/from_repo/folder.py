@@ -16,18 +16,19 @@ from pathlib import Path
 from pydantic import BaseModel, ValidationError
 
 from halo_forge.errors import StoreError, quote_path
-from halo_forge.from_repo.screening import LeftOut
+from halo_forge.from_repo.screening import LeftOut, Reason
 from halo_forge.from_repo.survey import Survey
 from halo_forge.problems.projects.objects import OBJECTS
 from halo_forge.problems.projects.tree import read_tree
 from halo_forge.problems.registry import SET_FILE
 from halo_forge.project import Tree
-from halo_forge.store.files import Appender, lock, repair_tail, store_errors, unlock
+from halo_forge.store.files import Appender, atomic_write, lock, repair_tail, store_errors, unlock
 from halo_forge.tasks.repository.originals import MANIFEST
 from halo_forge.types import JSONObject
 
 TREE = "tree"
 LEFT_OUT_FILE = "left-out.jsonl"
+_CHECKED_FILE = "checked.json"
 
 
 class Manifest(BaseModel):
@@ -40,6 +41,13 @@ class Manifest(BaseModel):
 
     inputs: JSONObject
     survey: Survey | None = None
+
+
+class Checked(BaseModel):
+    """The packages with which the tasks of a set of commits were last tested, and the tests that have been flaky."""
+
+    packages: dict[str, str]
+    flaky_tests: list[str]
 
 
 class SetFolder:
@@ -87,7 +95,7 @@ class SetFolder:
                 self.path.mkdir(parents=True, exist_ok=True)
                 stack.callback(unlock, lock(self.path / MANIFEST))
                 if is_new:
-                    for name in self._appenders:
+                    for name in (*self._appenders, _CHECKED_FILE):
                         (self.path / name).unlink(missing_ok=True)
                     for name in (OBJECTS, TREE):
                         shutil.rmtree(self.path / name, ignore_errors=True)
@@ -100,10 +108,24 @@ class SetFolder:
                 stack.enter_context(closing(appender))
             yield
 
+    def checked(self) -> Checked | None:
+        """What `note_checked` has stored; ``None`` if it has stored nothing."""
+        with suppress(OSError, ValidationError):
+            return Checked.model_validate_json((self.path / _CHECKED_FILE).read_bytes())
+        return None
+
+    def note_checked(self, checked: Checked) -> None:
+        atomic_write(self.path / _CHECKED_FILE, [checked.model_dump_json().encode()])
+
+    def forget(self, reason: Reason) -> None:
+        """Let what was left out for this reason be tried again. Call it before `add`."""
+        self.left_out = {name: one for name, one in self.left_out.items() if one.reason is not reason}
+        atomic_write(self.path / LEFT_OUT_FILE, map(_line, self.left_out.values()))
+
     def add(self, decided: JSONObject | LeftOut) -> None:
         """Append the record of a problem, or what is left out."""
         if isinstance(decided, LeftOut):
-            self._appenders[LEFT_OUT_FILE].append(json.dumps(decided.model_dump(exclude_none=True)).encode() + b"\n")
+            self._appenders[LEFT_OUT_FILE].append(_line(decided))
         else:
             self._appenders[SET_FILE].append(json.dumps(decided).encode() + b"\n")
         self._note(decided)
@@ -141,3 +163,7 @@ class SetFolder:
         file = self.path / name
         repair_tail(file, json.loads)
         return [json.loads(line) for line in file.read_bytes().splitlines() if line.strip()] if file.exists() else []
+
+
+def _line(left_out: LeftOut) -> bytes:
+    return json.dumps(left_out.model_dump(exclude_none=True)).encode() + b"\n"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import os
 import re
 import subprocess
 from collections.abc import Sequence
@@ -24,6 +25,7 @@ class History:
     Attributes:
         tracked: the paths of the files that git tracks; empty if there is no history.
         untracked: the paths of the files that are neither tracked nor ignored.
+        refusal: why git does not read the repository that the directory is in, in git's words; ``None`` if it does.
         why_no_dates: why lines can't be dated, with what to do; ``None`` if they can.
     """
 
@@ -32,9 +34,10 @@ class History:
         self.tracked = self._listed("--recurse-submodules")
         self.untracked = self._listed("--others", "--exclude-standard")
         self.is_shallow = self._git("rev-parse", "--is-shallow-repository").strip() == b"true"
+        self.refusal = None if self.tracked else self._refusal()
         self.why_no_dates = None
         if not self.tracked:
-            self.why_no_dates = "git tracks no file there; name a clone, or leave --since out"
+            self.why_no_dates = self.refusal or "git tracks no file there; name a clone, or leave --since out"
         elif self.is_shallow:
             self.why_no_dates = "it is a shallow clone, in which old lines look new; run git fetch --unshallow there"
         self._times = functools.cache(self._blame)
@@ -56,6 +59,17 @@ class History:
         telling = [time for time, line in dated if sum(map(str.isalnum, line)) >= _FEWEST_LETTERS]
         oldest = min(telling or [time for time, line in dated if line.strip()], default=None)
         return None if oldest is None else datetime.fromtimestamp(oldest, UTC).date()
+
+    def _refusal(self) -> str | None:
+        """git refuses the repository of another user, for example, and says how to allow it."""
+        if not any(os.path.lexists(directory / ".git") for directory in (self._root, *self._root.parents)):
+            return None
+        try:
+            done = subprocess.run(git_command(self._root, "rev-parse"), capture_output=True, check=False)
+        except OSError as error:
+            return f"git cannot be started ({error.strerror}); install it"
+        words = " ".join(done.stderr.decode(errors="replace").removeprefix("fatal: ").split())
+        return f"git refuses the repository: {words}" if done.returncode != 0 else None
 
     def _blame(self, path: str) -> list[int]:
         output = self._git("blame", "--line-porcelain", "--no-textconv", "-w", "-M", "-C", "--", path)

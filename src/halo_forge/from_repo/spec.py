@@ -26,6 +26,8 @@ class FromRepoSettings(JudgingSettings):
         commits: whether to make tasks from commits, even if there are Python functions to use.
         test: a shell command that runs the tests and writes a report to ``$REPORT``. It implies `commits`.
         tests: the files or directories of the tests to use; if empty, those that the test runner finds.
+        describe: the model that writes the description of each task. It implies `commits`.
+        show_tests: whether an agent gets the tests that judge it. It implies `commits`.
         fresh: whether to replace a set that is in `output`.
     """
 
@@ -35,6 +37,8 @@ class FromRepoSettings(JudgingSettings):
     since: str | None = None
     limit: int | None = None
     tests: Annotated[Sequence[PathName], parsed_by(several)] = ()
+    describe: PathName | None = None
+    show_tests: bool = False
     fresh: bool = False
 
     @model_validator(mode="after")

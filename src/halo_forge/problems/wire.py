@@ -12,7 +12,7 @@ from dataclasses import asdict, replace
 from pydantic import Base64Bytes, BaseModel, ConfigDict, field_validator
 
 from halo_forge.errors import JudgeError, UserError
-from halo_forge.project import Project, Tree, is_inside
+from halo_forge.project import Project, Roles, Tree, is_inside
 from halo_forge.types import JSONObject, Problem
 
 
@@ -37,6 +37,8 @@ def to_wire(problem: Problem) -> JSONObject:
         del fields["project"]["commit"]
     else:
         fields["project"]["commit"]["earlier_tests"] = {}
+        if commit.roles == Roles():
+            del fields["project"]["commit"]["roles"]
     files = {path: base64.b64encode(content).decode() for path, content in project.tree.files.items()}
     return {"problem": fields, "tree": files, "executable": sorted(project.tree.executable)}
 

@@ -14,6 +14,7 @@ from halo_forge.errors import pluralise, quote
 from halo_forge.languages import Language
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems.base import ProblemSet
+from halo_forge.problems.projects.commits import SHOWS_TESTS
 from halo_forge.result import Result, RunState
 from halo_forge.results.idle_tests import has_idle_test
 from halo_forge.results.revisions import mixed_revisions
@@ -21,6 +22,7 @@ from halo_forge.results.swe_bench import has_official_image
 from halo_forge.results.symptoms import Affected, Symptoms, most_first
 from halo_forge.types import Anomaly, Caveat, Feedback, Problem, TestStyle
 
+VISIBLE_TESTS = "visible_tests"
 _MAX_NAMED = 3  # problems, modules or languages that are named at most; models also invent modules
 
 
@@ -225,6 +227,15 @@ def _not_official_images(run: _JudgedRun) -> Iterator[Caveat]:
             f"without a verdict as a failure, is {official.resolved} of {official.asked}"
         )
         yield Caveat("not_official_images", what, "docs/reference/swe-bench.md lists the differences", official.asked)
+
+
+def _visible_tests(run: _JudgedRun) -> Iterator[Caveat]:
+    if visible := [problem for problem in run.problems if problem.metadata.get(SHOWS_TESTS)]:
+        what = (
+            f"in {len(visible)} of {pluralise(len(run.problems), 'task')}, the agent could read and run the tests that "
+            "judge it (--show-tests)"
+        )
+        yield run.on_problems(VISIBLE_TESTS, visible, what, "read some patches, which may fit only those tests")
 
 
 def _in_process(run: _JudgedRun) -> Iterator[Caveat]:
@@ -451,6 +462,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _no_tests,
     _idle_tests,
     _not_official_images,
+    _visible_tests,
     _in_process,
     _needs_one_process,
     _prompt_too_long,

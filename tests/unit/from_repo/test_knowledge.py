@@ -6,8 +6,9 @@ import pytest
 
 from halo_forge.from_repo.commits.change import Change
 from halo_forge.from_repo.commits.definitions import definitions
-from halo_forge.from_repo.commits.knowledge import Knowledge, denies_a_change, knowledge_of, says_too_little
-from halo_forge.project import Tree, comes_with_tests
+from halo_forge.from_repo.commits.knowledge import Knowledge, knowledge_of
+from halo_forge.from_repo.commits.messages import denies_a_change, says_too_little, told_about
+from halo_forge.project import Roles, Tree, comes_with_tests
 
 # The source, and the signatures of its public and of its private definitions.
 SOURCES = {
@@ -19,7 +20,7 @@ SOURCES = {
     ),
     "a.go": (
         "type T struct {\n\tSize int\n\tn int\n}\nconst (\n\tA = 1\n)\nfunc (t *T) F() interface{} {\n\tvar x = 1\n}\n",
-        ["type T struct", "Size int", "A", "func (t *T) F() interface{}"],
+        ["type T struct", "Size int", "const A", "func (t *T) F() interface{}"],
         ["n int"],
     ),
     "a.rs": (
@@ -27,7 +28,7 @@ SOURCES = {
         "        let x = 1;\n    }\n    fn g() {}\n}\nimpl Drop for E {\n    fn drop(&mut self) {}\n}\n",
         [
             "#[derive(Debug)] pub enum E",
-            "One(u8),",
+            "One(u8)",
             "pub fn f() -> impl Iterator<Item = u8>",
             "impl Drop for E",
             "fn drop(&mut self)",
@@ -51,6 +52,43 @@ SOURCES = {
         ["public class A", "public static int f(int a)"],
         ["private int n"],
     ),
+    "a.hpp": (
+        "namespace n {\n#ifdef X\nenum class Mode { Replace, Append = 2 };\n#endif\nclass LIB_API A {\n  int n = 1;\n"
+        " public:\n  A(int a) : n(a) {}\n  LIB_NODISCARD\n  const int&\n  f(Mode m = Mode::Append) const;\n"
+        "  template <typename T>\n  void g(T t) { int x; }\n};\n}\n",
+        [
+            "namespace n",
+            "enum class Mode",
+            "Replace",
+            "Append",
+            "class LIB_API A",
+            "A(int a)",
+            "const int& f(Mode m = Mode::Append) const",
+            "template <typename T> void g(T t)",
+        ],
+        ["int n"],
+    ),
+    "a.c": (
+        "#define MOST 3\ntypedef struct { int n; } box;\nstatic int g(void) { int x; }\nchar *f(box *b) { }\n",
+        ["#define MOST", "typedef struct { … } box", "int n", "char *f(box *b)"],
+        ["static int g(void)"],
+    ),
+    "a.js": (
+        "res.send = function send(body) { var x; };\nexports.N = 2;\n"
+        "class C {\n  #n = 1;\n  f(a) { this.size = a; }\n}\n",
+        ["res.send = function send(body)", "exports.N", "class C", "f(a)"],
+        ["#n"],
+    ),
+    "A.cs": (
+        "class A {\n  public int F(int a) => a;\n  public int N { get; }\n  private int n = 2;\n}\n",
+        ["class A", "public int F(int a)", "public int N"],
+        ["private int n"],
+    ),
+    "a.php": (
+        "<?php\nclass A {\n  const N = 2;\n  public function f(int $a): int { $x = 1; }\n  private $n = 2;\n}\n",
+        ["class A", "const N", "public function f(int $a): int"],
+        ["private $n"],
+    ),
 }
 
 
@@ -64,7 +102,7 @@ def test_definitions_have_signatures_without_bodies_values_or_local_names(path: 
 
 def knowledge(before: dict[str, str], changed: dict[str, str], message: str = "Improve the thing") -> Knowledge:
     old, new = (Tree({path: text.encode() for path, text in files.items()}) for files in (before, before | changed))
-    return knowledge_of(Change.of(old, new, list(changed)), message, "run")
+    return knowledge_of(Change.of(old, new, list(changed), Roles()), message, "run")
 
 
 def test_only_the_new_names_that_the_tests_use_are_shown() -> None:
@@ -73,6 +111,12 @@ def test_only_the_new_names_that_the_tests_use_are_shown() -> None:
     found = knowledge({"a.go": old}, {"a.go": new, "a_test.go": "Old(); Used().Error()"}, "Return an Error")
     assert "a.go\n```go\nfunc Used()\n```" in found.prompt
     assert found.unknown == ()
+
+
+def test_a_new_type_in_a_signature_is_shown_with_its_members() -> None:
+    new = "enum class Mode { Replace, Append };\nenum class Other { One };\nvoid f(Mode mode);\n"
+    found = knowledge({"a.hpp": "void f();\n"}, {"a.hpp": new, "test/a.cpp": "f({});"})
+    assert "\nenum class Mode\n    Replace\n    Append\nvoid f(Mode mode)\n" in found.prompt
 
 
 def test_a_private_function_with_a_new_signature_is_renamed_everywhere_unless_the_message_names_it() -> None:
@@ -122,19 +166,31 @@ def test_the_new_punctuation_of_an_old_message_is_unknown(
     ("path", "test_path", "code"),
     [
         ("a.py", "test_a.py", "import math\nfrom decimal import Decimal\nf(len(x.strip()), math.inf, Decimal, x.odd)"),
+        ("a.py", "test_a.py", "from typing_extensions import ReadOnly\nf(ReadOnly, x.odd)"),
+        ("a.ts", "a.test.ts", 'import { styleText } from "node:util";\nf(styleText, x.odd)'),
         ("a.go", "a_test.go", 'import "math/bits"\nf(len(x), bits.UintSize, nil, x.odd)'),
         ("a.js", "a.test.js", "f(new RangeError(), Math.floor(x.length), x.odd)"),
         ("a.rs", "tests/a.rs", "f(Some(String::new()), x.odd)"),
     ],
 )
 def test_the_names_of_a_language_and_its_library_are_known(path: str, test_path: str, code: str) -> None:
-    assert knowledge({path: "import\nf(x)\n"}, {path: code, test_path: code}).unknown == ("odd",)
+    assert knowledge({path: "import from\nf(x)\n"}, {path: code, test_path: code}).unknown == ("odd",)
 
 
 def test_a_message_needs_three_words_besides_its_prefix_and_its_links() -> None:
     assert says_too_little("fix(core)!: typo\n\nCloses #12 https://example.org/a/b/c")
     assert not says_too_little("fix: allow hex input")
     assert not says_too_little("空のリストを受け付ける")
+
+
+def test_a_branch_is_described_by_its_messages_and_its_changelog_without_repetitions() -> None:
+    before = Tree({"CHANGELOG.md": b"# Changes\n"})
+    changeset = b'---\n"calc": patch\n---\n\nRounds half to even.\n'
+    after = Tree({"CHANGELOG.md": b"# Changes\n## 2.0\n- Prices are rounded.\n", ".changeset/a.md": changeset})
+    of_branch = ["Round every price", "initial commit", "Merge branch 'main' into round", "Round the sum as well"]
+    assert told_about("Merge pull request #7 from a/round\n\nRound every price", of_branch, before, after) == (
+        "Round every price\n\nRound the sum as well\n\nFrom the changelog:\nRounds half to even.\n- Prices are rounded."
+    )
 
 
 def test_a_refactoring_denies_a_change_unless_it_is_marked_as_breaking() -> None:

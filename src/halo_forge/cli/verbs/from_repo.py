@@ -14,8 +14,9 @@ HELP = """\
 Make a problem set from your own repository.
 
 With --commits, a commit whose tests fail before it and pass after it becomes a task for an agent. pytest, go test,
-cargo test, vitest and jest are recognised. Otherwise, a documented Python function that the tests run loses its body.
-The repository is only read, and its code runs only in the sandbox. The same command resumes.
+cargo test, CTest, Maven, vitest, jest, mocha and node --test are recognised. Otherwise, a documented Python function
+that the tests run loses its body. The repository is only read, and its code runs only in the sandbox. The same
+command resumes.
 
 Exit status: 0 the set has problems, 1 nothing makes one, 2 a mistake in the command or its files, 130 stopped.
 """
@@ -25,7 +26,7 @@ Exit status: 0 the set has problems, 1 nothing makes one, 2 a mistake in the com
 class FromRepoOptions(JudgingOptions):
     """The options of ``data from-repo``."""
 
-    COMMON = ("commits", "output", "limit", "since", "python", "test", "tests", "fresh")
+    COMMON = ("commits", "output", "limit", "since", "python", "test", "tests", "describe", "show_tests", "fresh")
     LEFT_OUT: ClassVar = {
         "verifier": "a repository's own tests judge its problems",
         "time_limit": "each problem gets a limit from the time that its original takes",
@@ -76,4 +77,15 @@ class FromRepoOptions(JudgingOptions):
             metavar="PATH", help="Use only the tests in this file or directory; repeatable.", show_default=False
         ),
     ] = None
+    describe: Annotated[
+        str | None,
+        typer.Option(
+            metavar="MODEL",
+            help="Have this model describe each commit. It gets the change and its tests; implies --commits.",
+            show_default=False,
+        ),
+    ] = None
+    show_tests: Annotated[
+        bool, typer.Option("--show-tests", help="Give the agent the tests that judge it; implies --commits.")
+    ] = False
     fresh: Annotated[bool, typer.Option("--fresh", help="Replace the set that is in the directory.")] = False

@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+import difflib
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
 from halo_forge.languages import NAMES, Language
 from halo_forge.problems.projects.commits import differing
-from halo_forge.project import Tree, comes_with_tests, is_test_file
+from halo_forge.project import Roles, Tree, comes_with_tests, is_test_file
 from halo_forge.tasks.commit import inline_tests
 
 _NO_SOURCE = re.compile(r"(?:^|/)\.|^docs?/|\.(?:md|mdx|rst|adoc)$|(?:^|/)[A-Z-]+(?:\.txt)?$")
-_EXTENSIONS = NAMES | {"cjs": Language.JAVASCRIPT, "mts": Language.TYPESCRIPT, "cts": Language.TYPESCRIPT}
+_EXTENSIONS = NAMES | {
+    **dict.fromkeys(("cjs", "mjs", "jsx"), Language.JAVASCRIPT),
+    **dict.fromkeys(("mts", "cts"), Language.TYPESCRIPT),
+    **dict.fromkeys(("hh", "ipp", "inl"), Language.CPP),
+}
+_DECLARES = re.compile(r"(?:^|/)(?:pom\.xml|CMakeLists\.txt|\.[^/]*)$|\.cmake$")
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +34,13 @@ class Edit:
         """The lines that are new. A line that is only moved or indented is not."""
         old = {line.strip() for line in self.before.split("\n")}
         return [line for line in self.after.split("\n") if line.strip() not in old]
+
+    def patch(self) -> str:
+        """The edit as a patch, for a file that exists before and after it."""
+        old, new = (re.findall(r".*\n|.+", text) for text in (self.before, self.after))
+        lines = difflib.unified_diff(old, new, f"a/{self.path}", f"b/{self.path}")
+        ended = (line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n" for line in lines)
+        return f"diff --git a/{self.path} b/{self.path}\n{''.join(ended)}" if old != new else ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,39 +58,57 @@ class Change:
     after: Tree
     source: tuple[Edit, ...]
     tests: tuple[Edit, ...]
+    roles: Roles
 
     @classmethod
-    def of(cls, before: Tree, committed: Tree, paths: Sequence[str]) -> Change:
+    def of(cls, before: Tree, committed: Tree, paths: Sequence[str], roles: Roles) -> Change:
         """The change that takes the files `paths` from the tree `committed`."""
-        tested = _with_files(before, committed, filter(comes_with_tests, paths))
+        tested = _with_files(before, committed, filter(roles.comes_with_tests, paths))
         after = _with_files(before, committed, paths)
         source, tests = [], []
         for path in differing(before, after):
             old, new = text_of(before, path), text_of(after, path)
-            if is_test_file(path):
-                tests.append(Edit(path, old, new))
-            elif is_source(path):
+            if is_source(path, roles):
                 old_source, old_tests = inline_tests.split(path, old)
                 new_source, new_tests = inline_tests.split(path, new)
                 source.append(Edit(path, old_source, new_source))
                 tests.append(Edit(path, old_tests, new_tests))
+            elif _is_test(path, roles):
+                tests.append(Edit(path, old, new))
         return cls(
             before,
             tested,
             after,
             source=tuple(edit for edit in source if edit.before.strip() != edit.after.strip()),
             tests=tuple(edit for edit in tests if edit.after not in ("", edit.before)),
+            roles=roles,
         )
 
+    def with_inline_tests(self) -> Change:
+        """The change in which `tested` also has the new tests that stand in source files."""
+        files = dict(self.tested.files)
+        for edit in self.tests:
+            if is_source(edit.path, self.roles) and edit.path in files:
+                source = inline_tests.removed(edit.path, text_of(self.before, edit.path))
+                files[edit.path] = f"{source.rstrip()}{edit.after}\n".encode(errors="surrogateescape")
+        return replace(self, tested=Tree(files, self.tested.executable))
 
-def is_source(path: str) -> bool:
+
+def is_source(path: str, roles: Roles) -> bool:
     """Whether a change to this file may change what the project does."""
-    return not comes_with_tests(path) and _NO_SOURCE.search(path) is None
+    return not roles.comes_with_tests(path) and not is_documentation(path)
 
 
-def may_have_tests(path: str) -> bool:
-    """Whether this is a test file, or a source file of a language that keeps tests in those."""
-    return is_test_file(path) or path.endswith(".rs")
+def is_documentation(path: str) -> bool:
+    """Whether a file is documentation, or has settings of other tools than the tests."""
+    return _NO_SOURCE.search(path) is not None
+
+
+def _is_test(path: str, roles: Roles) -> bool:
+    """Whether a file is a test, a helper or data, as opposed to a declaration of tests or dependencies."""
+    if not roles.comes_with_tests(path):
+        return False
+    return is_test_file(path) or not (comes_with_tests(path) or _DECLARES.search(path) or is_documentation(path))
 
 
 def language_of(path: str) -> Language | None:

@@ -9,22 +9,33 @@ Limits: a test can also need behaviour that the message does not mention, which 
 from __future__ import annotations
 
 import codecs
+import posixpath
 import re
-from collections.abc import Iterable, Iterator, Mapping, Set
+import textwrap
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 
 from halo_forge.answers.code_blocks import whole_files
 from halo_forge.from_repo.commits.change import Change, Edit, is_source, language_of, text_of
-from halo_forge.from_repo.commits.definitions import SYNTAXES, WORD, Definition, definitions
+from halo_forge.from_repo.commits.definitions import WORD, Definition, definitions
+from halo_forge.from_repo.commits.roles import is_build_file
 from halo_forge.from_repo.commits.standard_names import standard_names
 from halo_forge.languages import Language
 from halo_forge.project import Tree
 from halo_forge.tasks.commit import inline_tests
+from halo_forge.verifiers.joining import braces
 
-_TRAILER = re.compile(r"^(?:[\w-]+-by|Change-Id|Reviewed-on|Cc):.*\n?|^-{5,}\s*\Z", re.I | re.M)
-_NO_DESCRIPTION = re.compile(r"^\w+(?:\([^)]*\))?!?: |https?://\S+|(?i:clos|fix|resolv)\w* #\d+", re.M)
-_FEWEST_WORDS = 3
-_NO_NEW_BEHAVIOUR = re.compile(r"(?:build|chore|ci|docs|perf|refactor|style|test)(?:\([^)]*\))?: ", re.I)
+_PYTHON_STRINGS = (r"#[^\n]*", r'"""(?:[^\\]|\\.)*?"""', r"'''(?:[^\\]|\\.)*?'''", r'"(?:[^"\\\n]|\\.)*"')
+_LEXERS: Mapping[Language | None, braces.Lexer] = {
+    Language.PYTHON: braces.Lexer(*_PYTHON_STRINGS, r"'(?:[^'\\\n]|\\.)*'"),
+    Language.GO: braces.GO,
+    Language.RUST: braces.VALID_RUST,
+    **dict.fromkeys((Language.JAVASCRIPT, Language.TYPESCRIPT), braces.JAVASCRIPT),
+    **dict.fromkeys((Language.C, Language.CPP), braces.C_FAMILY),
+    **dict.fromkeys((Language.CSHARP, Language.JAVA, Language.PHP), braces.JAVA),
+}
+# In these languages, a test can use only names that some file declares.
+_DECLARE_ALL_NAMES = (Language.C, Language.CPP, Language.CSHARP, Language.JAVA)
 _CONSTRUCTORS = frozenset({"__init__", "__new__", "constructor"})
 _IMPORT_KEYWORDS = frozenset({"as", "crate", "from", "self", "type"})
 _PLACEHOLDER = re.compile(r"\\.|%(?:\(\w+\))?[-+#\d.]*[a-zA-Z]|\$?\{[^{}]*\}")
@@ -32,6 +43,7 @@ _NO_TEXT = re.compile(r"\s*(?:/[/*]|#)")  # a comment
 _IMPORT = re.compile(r"""\s*(?:import\b|(?:[\w.]+ )?"[\w./-]+"\s*$|.*\b(?:from |require\()["']|[rR]?"{3})""")
 _MESSAGE = re.compile(r"""["'`].*\w\w +\w\w""", re.S)
 _SHORTEST_TEXT = 3  # characters
+_MOST_NAMED = 10  # files
 
 Span = tuple[int, int]
 
@@ -51,50 +63,59 @@ class Knowledge:
     variant: Mapping[str, str]
 
 
-def without_trailers(message: str) -> str:
-    """A commit's message without the lines that name people and reviews."""
-    return _TRAILER.sub("", _TRAILER.sub("", message.replace("\r\n", "\n")).strip()).strip()
-
-
-def says_too_little(message: str) -> bool:
-    """Whether a message is too short to describe a change, as ``fix: typo`` is."""
-    described = _NO_DESCRIPTION.sub("", message)
-    ideographs = re.findall(r"[\u3040-\u9fff]", described)  # such scripts have no spaces between their words
-    return len(WORD.findall(described)) + len(ideographs) // 2 < _FEWEST_WORDS
-
-
-def denies_a_change(message: str) -> bool:
-    """Whether a message's prefix says that the behaviour stays the same. It then cannot explain a failing test."""
-    return _NO_NEW_BEHAVIOUR.match(message) is not None
-
-
 def knowledge_of(change: Change, message: str, usage: str) -> Knowledge:
     """What an agent knows of a change that has this message. `usage` is the command that runs the tests."""
-    in_tests = {word for edit in change.tests for word in WORD.findall(edit.after)}
     new_tests = "\n".join(line for edit in change.tests for line in edit.added_lines())
     in_new_tests = set(WORD.findall(new_tests))
-    in_message = set(WORD.findall(message))
-
-    shown: dict[str, list[Definition]] = {}
-    private: set[str] = set()
-    for edit in change.source:
-        new = list(_new_definitions(edit))
-        # The members of a private type that the tests do not use would only give the implementation away.
-        internal = {definition.name for definition in new if not definition.is_public} - in_tests
-        for definition in new:
-            if not definition.is_public and definition.name not in in_message:
-                private |= {definition.name} & in_new_tests
-            elif _is_used(definition, in_tests) and internal.isdisjoint(_owners(definition)):
-                shown.setdefault(edit.path, []).append(definition)
-    private -= {definition.name for group in shown.values() for definition in group}
-    prompt = _prompt(message, shown, usage)
+    shown, private = _interface(change, message, in_new_tests)
+    listings = whole_files({path: _listing(group) for path, group in shown.items()})
+    declared = "The hidden tests use these new or changed declarations. Their bodies and values are left out."
+    ending = (
+        f"Run the existing tests with {_command(usage)}. They have to keep passing, unless they contradict the "
+        "description. Hidden tests will check your change."
+    )
+    prompt = _prompt(change, message, [declared, listings, ending] if shown else [ending])
 
     known = _Known(prompt, change.before)
-    shared = {word for edit in change.source for word in _new_words(edit)} & in_new_tests
+    shared = {word for edit in change.source for word in _new_words(edit, change.after)} & in_new_tests
     names = private | {word for word in shared if not known.has_name(word)}
     spans = {edit.path: list(_unknown_texts(edit, new_tests, known)) for edit in change.source}
     texts = {edit.after[start:end] for edit in change.source for start, end in spans[edit.path]}
     return Knowledge(prompt, tuple(sorted(names | texts)), _variant(change, names, spans))
+
+
+def with_visible_tests(change: Change, message: str, usage: str) -> Knowledge:
+    """Like `knowledge_of`, for an agent that can read the tests, so that they need nothing that it cannot know."""
+    paths = [edit.path for edit in change.tests if edit.path in change.tested.files]
+    named = ", ".join(f"`{path}`" for path in paths[:_MOST_NAMED]) + (", …" if len(paths) > _MOST_NAMED else "")
+    ending = (
+        f"The repository already has the tests for this change, in {named}. Run the tests with {_command(usage)}. "
+        "Make the new ones pass, and keep the others passing."
+    )
+    return Knowledge(_prompt(change, message, [ending]), (), {})
+
+
+def _interface(change: Change, message: str, in_new_tests: Set[str]) -> tuple[dict[str, list[Definition]], set[str]]:
+    """The new definitions that the agent is told, by path, and the private names that the new tests use."""
+    in_tests = {word for edit in change.tests for word in WORD.findall(edit.after)}
+    in_message = set(WORD.findall(message))
+    new = [(edit.path, definition) for edit in change.source for definition in _new_definitions(edit)]
+    is_told = {one: one.is_public or one.name in in_message for _, one in new}
+    # The members of a private type that the tests do not use would only give the implementation away.
+    internal = {one.name for _, one in new if not one.is_public} - in_tests
+    offered = [(path, one) for path, one in new if is_told[one] and internal.isdisjoint(_owners(one))]
+    told = {one for _, one in offered if _is_used(one, in_tests)}
+    # A new type that a test or a signature names comes with all its members.
+    in_signatures = {word for one in told for word in WORD.findall(one.signature)}
+    told |= {one for _, one in offered if one.is_type and one.name in in_signatures}
+    told |= {one for _, one in offered if one.owners and one.owners[-1].is_type and one.owners[-1] in told}
+
+    shown: dict[str, list[Definition]] = {}
+    for path, one in offered:
+        if one in told:
+            shown.setdefault(path, []).append(one)
+    private = {one.name for _, one in new if not is_told[one]} & in_new_tests
+    return shown, private - {one.name for one in told}
 
 
 def _new_definitions(edit: Edit) -> Iterator[Definition]:
@@ -108,41 +129,48 @@ def _new_definitions(edit: Edit) -> Iterator[Definition]:
 
 
 def _owners(definition: Definition) -> list[str]:
-    """The words of the line that a definition is a member of, or those of a Go method's receiver."""
+    """The names of the types that a definition is a member of, or the words of a Go method's receiver."""
     receiver = re.match(r"func \([^)]*\)", definition.signature)
-    return WORD.findall(definition.owner if receiver is None else receiver[0])
+    return [owner.name for owner in definition.owners] if receiver is None else WORD.findall(receiver[0])
 
 
 def _is_used(definition: Definition, words: Set[str]) -> bool:
     if definition.name in _CONSTRUCTORS:
-        return not words.isdisjoint(re.findall(r"\bclass\s+(\w+)", definition.owner))
+        return bool(definition.owners) and definition.owners[-1].name in words
     return definition.name in words and not (definition.is_import and definition.name in _IMPORT_KEYWORDS)
 
 
-def _prompt(message: str, shown: Mapping[str, list[Definition]], usage: str) -> str:
-    parts = ["Make the change to this repository that the following commit message describes.", message]
-    if shown:
-        parts += [
-            "The hidden tests use these new or changed declarations. Their bodies and values are left out.",
-            whole_files({path: _listing(group) for path, group in shown.items()}),
-        ]
-    results = ", and read their results in the file `$REPORT`" if "REPORT" in usage else ""
-    parts.append(
-        f"Run the existing tests with `{usage}`{results}. They have to keep passing, unless they contradict the "
-        "message. Hidden tests will check your change."
-    )
-    return "\n\n".join(parts)
+def _prompt(change: Change, message: str, ending: Sequence[str]) -> str:
+    """The task, with what the agent has to know of the build files that it cannot change."""
+    parts = ["Make the following change to this repository.", message] if message else []
+    fixed = [path for path in change.roles.supplied if is_build_file(path)]
+    if fixed:
+        parts.append(
+            f"Your changes to {', '.join(f'`{path}`' for path in fixed)} are not kept, because it defines tests."
+        )
+    listed = "\n".join(text_of(change.after, path) for path in change.after.files if _lists_sources(path, change))
+    created = (edit.path for edit in change.source if edit.path not in change.before.files)
+    if expected := [path for path in created if posixpath.basename(path) in listed]:
+        parts.append(f"The build will expect these new files: {', '.join(f'`{path}`' for path in expected)}.")
+    return "\n\n".join([*parts, *ending])
+
+
+def _lists_sources(path: str, change: Change) -> bool:
+    return is_build_file(path) and change.roles.comes_with_tests(path)
+
+
+def _command(usage: str) -> str:
+    return f"`{usage}`, and read their results in the file `$REPORT`" if "REPORT" in usage else f"`{usage}`"
 
 
 def _listing(group: Iterable[Definition]) -> str:
-    """The signatures, each member below that of its owner."""
-    by_owner: dict[str, dict[str, None]] = {}
+    """The signatures, each member indented below that of its owner."""
+    lines: dict[tuple[str, ...], str] = {}
     for definition in group:
-        if definition.owner:
-            by_owner.setdefault(definition.owner, {})[definition.signature] = None
-        else:
-            by_owner.setdefault(definition.signature, {})
-    return "\n".join(line for owner, members in by_owner.items() for line in (owner, *members))
+        signatures = [one.signature for one in (*definition.owners, definition)]
+        for depth, signature in enumerate(signatures):
+            lines.setdefault(tuple(signatures[: depth + 1]), textwrap.indent(signature, "    " * depth))
+    return "\n".join(lines.values())
 
 
 class _Known:
@@ -172,12 +200,16 @@ def _has_words(text: str, words: str) -> bool:
     return words in text and re.search(rf"(?<!\w){re.escape(words)}(?!\w)", text) is not None
 
 
-def _new_words(edit: Edit) -> set[str]:
-    """The identifiers that the code of a file did not have before, apart from those of its language."""
-    if (syntax := SYNTAXES.get(language_of(edit.path))) is None:
+def _new_words(edit: Edit, tree: Tree) -> set[str]:
+    """The identifiers that the code of a file did not have before, apart from those of its language and libraries."""
+    language = language_of(edit.path)
+    if (lexer := _LEXERS.get(language)) is None:
         return set(WORD.findall(edit.after)) - set(WORD.findall(edit.before))
-    before, after = (set(WORD.findall(syntax.lexer.mask_literals(text))) for text in (edit.before, edit.after))
-    return after - before - standard_names(language_of(edit.path), edit.after)
+    before, after = (set(WORD.findall(lexer.mask_literals(text))) for text in (edit.before, edit.after))
+    if language in _DECLARE_ALL_NAMES:
+        return {definition.name for definition in definitions(edit.path, edit.after)} & (after - before)
+    own = {name.partition(".")[0] for path in tree.files for name in path.split("/")}
+    return after - before - standard_names(language, edit.after, own)
 
 
 def _unknown_texts(edit: Edit, tests: str, known: _Known) -> Iterator[Span]:
@@ -210,8 +242,8 @@ def _wording(string: str) -> tuple[str, ...]:
 
 def _new_strings(edit: Edit) -> Iterator[Span]:
     """The string literals that a file did not have before. In a file of another kind, each new line is one."""
-    syntax = SYNTAXES.get(language_of(edit.path))
-    strings = re.finditer(r".+", edit.after) if syntax is None else syntax.lexer.literals(edit.after)
+    lexer = _LEXERS.get(language_of(edit.path))
+    strings = re.finditer(r".+", edit.after) if lexer is None else lexer.literals(edit.after)
     for found in strings:
         line = edit.after[edit.after.rfind("\n", 0, found.start()) + 1 : found.end()]
         if not (_NO_TEXT.match(found[0]) or _IMPORT.match(line) or found[0] in edit.before):
@@ -227,7 +259,7 @@ def _variant(change: Change, names: Set[str], spans: Mapping[str, list[Span]]) -
     languages = {language_of(edit.path) for edit in change.source} - {None}
     edited = {edit.path for edit in change.source}
     for path in change.after.files:
-        if path in edited or (is_source(path) and language_of(path) in languages):
+        if path in edited or (is_source(path, change.roles) and language_of(path) in languages):
             text = variant.get(path) or inline_tests.removed(path, text_of(change.after, path))
             if named.search(text):
                 variant[path] = named.sub(r"\g<0>Other", text)

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
+import posixpath
 import re
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from halo_forge.dependencies.installed import ECOSYSTEMS
-from halo_forge.errors import UserError
 from halo_forge.languages import Language
-from halo_forge.project import Tree
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,10 +20,11 @@ class Runner:
         command: runs the tests. An agent is told it.
         reporting: the further arguments with which it runs all tests, and writes a report to ``$REPORT``.
         test_files: a pattern of the paths that may have its tests.
-        marker: a file that the project must have, and a pattern that this file must contain.
+        manifest: the file that marks the directory in which it is run; ``None`` if it needs none.
+        has_packages: whether a directory below the top can have a manifest of its own, and is then tested by itself.
         ecosystems: the package managers whose installed packages it needs, as keys of `ECOSYSTEMS`.
-        selection: the argument that selects the tests below a path; ``None`` if it has none.
-        everything: the argument that selects all tests.
+        selection: gives the arguments that select the tests in some files or directories; ``None`` if it has none.
+        everything: the arguments that select all tests.
     """
 
     name: str
@@ -33,43 +32,49 @@ class Runner:
     command: str
     reporting: str = ""
     test_files: str = ""
-    marker: tuple[str, bytes] | None = None
+    manifest: str | None = None
+    has_packages: bool = False
     ecosystems: tuple[str, ...] = ()
-    selection: str | None = "{}"
+    selection: Callable[[Sequence[str]], str] | None = shlex.join
     everything: str = ""
 
     def usage(self, paths: Sequence[str]) -> str:
-        """The command for the tests below these paths, or for all. Raises `UserError` if it cannot select any."""
-        if not paths:
-            return f"{self.command} {self.everything}".strip()
-        if self.selection is None:
-            raise UserError(f"--tests cannot select tests of {self.name}; give the whole command with --test")
-        return f"{self.command} {shlex.join(map(self.selection.format, paths))}"
+        """The command for the tests in these files or directories, or for all."""
+        chosen = self.selection(paths) if paths and self.selection is not None else self.everything
+        return f"{self.command} {chosen}".strip()
 
-    def test(self, paths: Sequence[str], roots: Sequence[str]) -> str:
-        """The command that judges an answer. Python imports the project from the directories `roots`."""
-        command = f"{self.usage(paths)} {self.reporting}".strip()
-        if not roots:
-            return command
-        directories = ":".join(f'"$PWD"/{shlex.quote(root)}' for root in roots)
-        return f"export PYTHONPATH={directories}; {command}"
-
-    def count_test_files(self, tree: Tree) -> int:
-        """How many files of a tree may have tests for this runner."""
-        if self.marker is not None:
-            path, pattern = self.marker
-            if path not in tree.files or not re.search(pattern, tree.files[path]):
-                return 0
-        return sum(re.search(self.test_files, path) is not None for path in tree.files)
+    def test(self, paths: Sequence[str]) -> str:
+        """Like `usage`, with a report."""
+        if self.name == NODE_TEST:  # it takes whatever follows a path for another one
+            return f"{self.command} {self.reporting}{self.usage(paths).removeprefix(self.command)}"
+        return f"{self.usage(paths)} {self.reporting}".strip()
 
 
-_JAVASCRIPT_TESTS = r"(?:\.(?:test|spec)|(?:^|/)(?:__tests__|tests?)/.*)\.[cm]?[jt]sx?$"
+def _go_packages(paths: Sequence[str]) -> str:
+    return shlex.join(dict.fromkeys(posixpath.dirname(one) if one.endswith(".go") else f"{one}/..." for one in paths))
+
+
+def _maven_tests(paths: Sequence[str]) -> str:
+    inside = [found[1] for path in paths if (found := re.search(r"src/test/java/(.+)", path))]
+    classes = [name.removesuffix(".java") if name.endswith(".java") else f"{name}/**/*Test*" for name in inside]
+    modules = [path.partition("/src")[0] for path in paths if "src/test/java/" not in path]
+    arguments = [f"-Dtest={','.join(classes)}", "-Dsurefire.failIfNoSpecifiedTests=false"] if classes else []
+    return shlex.join([*arguments, *(["--also-make", "--projects", ",".join(modules)] if modules else [])])
+
+
+def _javascript(name: str, command: str, reporting: str) -> Runner:
+    test_files = r"(?:[._-](?:test|spec)|(?:^|/)(?:test[^/]*|(?:__tests__|tests?|spec)/.*))\.[cm]?[jt]sx?$"
+    return Runner(name, Language.JAVASCRIPT, command, reporting, test_files, "package.json", True, ("node",))
+
+
+NODE_TEST = "node --test"
+BUILD_DIRECTORY = "cmake-build"
 PYTEST = Runner(
     "pytest",
     Language.PYTHON,
     command="python -m pytest",
-    reporting='-q -p no:cacheprovider --maxfail=0 --continue-on-collection-errors --junitxml="$REPORT"',
-    test_files=r"(?:^|/)(?:test_[^/]*|[^/]*_test)\.py$",
+    reporting='-q --maxfail=0 --continue-on-collection-errors --junitxml="$REPORT"',
+    test_files=r"(?:^|/)(?:test_[^/]*|[^/]*_test|tests)\.py$",
 )
 RUNNERS: Mapping[str, Runner] = {
     "pytest": PYTEST,
@@ -77,51 +82,53 @@ RUNNERS: Mapping[str, Runner] = {
         "go test",
         Language.GO,
         command="go test",
-        reporting='-json >"$REPORT"',
+        reporting='-count=1 -json >"$REPORT"',
         test_files=r"_test\.go$",
-        marker=("go.mod", b""),
+        manifest="go.mod",
+        has_packages=True,
         ecosystems=("go",),
-        selection="{}/...",
+        selection=_go_packages,
         everything="./...",
     ),
     "cargo": Runner(
         "cargo test",
         Language.RUST,
-        command="cargo test --workspace --tests",  # without the tests in comments, which are the answer's own
+        command="cargo test --tests",  # without the tests in comments, which are the answer's own
         reporting='>"$REPORT"',
         test_files=r"\.rs$",
-        marker=("Cargo.toml", b""),
+        manifest="Cargo.toml",
         ecosystems=("cargo",),
         selection=None,
+        everything="--workspace",
     ),
-    "vitest": Runner(
-        "vitest",
-        Language.JAVASCRIPT,
-        command="node_modules/.bin/vitest run",
-        reporting='--coverage.enabled=false --reporter=junit --outputFile="$REPORT"',
-        test_files=_JAVASCRIPT_TESTS,
-        marker=("package.json", rb'"vitest"\s*:'),
-        ecosystems=("node",),
+    "ctest": Runner(
+        "CTest",
+        Language.CPP,
+        command=f"ctest --test-dir {BUILD_DIRECTORY} --output-on-failure",
+        reporting='--output-junit "$REPORT"',
+        test_files=r"(?i:test).*\.c(?:c|pp|xx)?$",
+        manifest="CMakeLists.txt",
+        ecosystems=("cmake",),
+        selection=None,
     ),
-    "jest": Runner(
+    "maven": Runner(
+        "Maven",
+        Language.JAVA,
+        command="mvn --batch-mode --quiet test",
+        reporting='-Dmaven.test.failure.ignore; status=$?; mkdir "$REPORT"; '
+        """find . -path '*/target/*' -name 'TEST-*.xml' -exec mv --backup=numbered -t "$REPORT" {} +; exit $status""",
+        test_files=r"(?:^|/)src/test/.*\.java$",
+        manifest="pom.xml",
+        ecosystems=("maven",),
+        selection=_maven_tests,
+    ),
+    # A package's own script replaces the command of these; see `scripts`.
+    "vitest": _javascript("vitest", "vitest run", '--coverage.enabled=false --reporter=junit --outputFile="$REPORT"'),
+    "jest": _javascript(
         "jest",
-        Language.JAVASCRIPT,
-        command="node_modules/.bin/jest --runInBand --no-watchman --coverage=false",
-        reporting='--bail=0 --silent --json --outputFile="$REPORT"',
-        test_files=_JAVASCRIPT_TESTS,
-        marker=("package.json", rb'"jest"\s*:'),
-        ecosystems=("node",),
+        "jest",
+        '--runInBand --no-watchman --coverage=false --bail=0 --silent --forceExit --json --outputFile="$REPORT"',
     ),
+    "mocha": _javascript("mocha", "mocha", '--no-bail --exit --reporter xunit --reporter-options output="$REPORT"'),
+    "node": _javascript(NODE_TEST, NODE_TEST, '--test-reporter=junit --test-reporter-destination="$REPORT"'),
 }
-
-
-def recognise(tree: Tree) -> Runner | None:
-    """The runner with the most test files in a tree; ``None`` if there is none."""
-    runner = max(RUNNERS.values(), key=lambda one: one.count_test_files(tree))
-    return runner if runner.count_test_files(tree) else None
-
-
-def users_runner(command: str, tree: Tree) -> Runner:
-    """The runner of ``--test``. It gets the packages of every package manager that the tree has a manifest for."""
-    ecosystems = tuple(name for name, ecosystem in ECOSYSTEMS.items() if ecosystem.manifest in tree.files)
-    return Runner("--test", Language.BASH, command, ecosystems=ecosystems, selection=None)

@@ -1,33 +1,41 @@
-"""Runs a commit's tests before and after its change, to choose those that can judge an answer fairly."""
+"""Runs a commit's tests before and after its change, to choose those that can judge an answer fairly.
+
+The whole suite runs once on each side. Only the test files that the commit changes are repeated, as far as the other
+tests have been repeated at the newest commit.
+"""
 
 from __future__ import annotations
 
 import math
 import re
-from collections.abc import Sequence, Set
+from collections.abc import Iterable, Sequence, Set
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
-from halo_forge.errors import last_line, quote
-from halo_forge.from_repo.commits.change import Change
+from halo_forge.errors import quote
+from halo_forge.from_repo.commits.change import Change, is_source, language_of
 from halo_forge.from_repo.commits.knowledge import Knowledge
+from halo_forge.from_repo.commits.newest import REPEATS, Newest
+from halo_forge.from_repo.commits.roles import is_build_file
+from halo_forge.from_repo.commits.suites import Commands
+from halo_forge.from_repo.commits.trials import Trial, best_trial, run_trial, with_status
 from halo_forge.from_repo.screening import LeftOut, Reason
 from halo_forge.project import Project
 from halo_forge.tasks.commit import inline_tests
 from halo_forge.tasks.commit.verifier import CommitVerifier
 from halo_forge.tasks.project import own_tests
+from halo_forge.tasks.project.applying import Patched
 from halo_forge.tasks.project.command import TestRun
-from halo_forge.tasks.project.expected import ExpectedTest, expected_from, results_of
+from halo_forge.tasks.project.expected import ExpectedTest, expected_from, undated
 from halo_forge.tasks.project.reports import Status
 from halo_forge.tasks.project.verifier import project_of
 from halo_forge.types import LimitOverrides, Problem
 from halo_forge.verifiers.base import shorten
 
-SCREENING_LIMITS = LimitOverrides(cpu_s=900.0)
-_RUNS_AFTER, _RUNS_BEFORE = 4, 3  # a test that passes by chance after the change would fail right answers
+_REPEATS_BEFORE = 2
 _TIME_FACTOR, _TIME_STEP_S = 5, 60  # a task's limit is this multiple of the reference's time, rounded up to a step
 _MAX_TIME_S = 3600
-_CAUSE = re.compile(r"error.*: |cannot find", re.I)
+_BUILDS = re.compile(r"build|make|install|setup\.py|meson|\.sh\b")  # in a command of the user's
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,55 +54,149 @@ class Tests:
         return replace(self, to_fix=self.to_fix - flaky, to_keep=self.to_keep - flaky, flaky=flaky)
 
 
-def screen(verifier: CommitVerifier, problem: Problem, change: Change, knowledge: Knowledge) -> Tests | LeftOut:
-    """The tests that judge a commit's problem, or why it has none. The runs that reject most commits come first."""
-    after = verifier.run_reference(replace(problem, limits=SCREENING_LIMITS))
-    expected = _candidates(project_of(problem), after)
-    passing = _with_status(Status.PASSED, expected, after)
-    if not passing:
-        return LeftOut(id=problem.id, reason=Reason.TESTS_DO_NOT_RUN, detail=why_no_test_passes(after))
-    steps = max(1, math.ceil(_TIME_FACTOR * after.execution.cpu_s / _TIME_STEP_S))
-    limit_s = float(min(_MAX_TIME_S, _TIME_STEP_S * steps))
-    problem = replace(problem, limits=LimitOverrides(limit_s))
+class Screening:
+    """The runs of one commit, with the way to test it in which most tests pass after the change.
 
-    def passed(run: TestRun) -> frozenset[str]:
-        return passing & _with_status(Status.PASSED, expected, run)
+    Attributes:
+        commands: that way.
+        problem: has its project and its time limit.
+    """
 
-    before = verifier.run_tests(problem, {})
-    to_keep = passed(before)
-    if to_keep == passing:
-        return LeftOut(id=problem.id, reason=Reason.NO_TEST_FAILS)
+    def __init__(
+        self, verifier: CommitVerifier, change: Change, ways: Sequence[tuple[Commands, Problem]], newest: Newest
+    ) -> None:
+        self._verifier, self._change, self._newest = verifier, change, newest
+        ordered = sorted(ways, key=lambda way: (way[0].build is None) != (newest.commands.build is None))
+        self._again = ordered[0][0].changed_tests
+        problems = [(problem, self._again) for _, problem in ordered]
+        best, trials = best_trial(verifier.run_reference, problems, REPEATS, newest.failing)
+        (self.commands, problem), self._after = ordered[best], trials[best]
+        self._expected = _candidates(project_of(problem), self._after.first)
+        self._passing = frozenset[str]() if self._after.is_cut else self._with(Status.PASSED, self._after.first)
+        self._failed_before = frozenset[str]()
+        steps = max(1, math.ceil(_TIME_FACTOR * self._after.cpu_s / _TIME_STEP_S))
+        self._limit_s = float(min(_MAX_TIME_S, _TIME_STEP_S * steps))
+        self.problem = replace(problem, limits=LimitOverrides(self._limit_s))
 
-    fair = passed(verifier.run_reference(problem, knowledge.variant)) if knowledge.variant else passing
-    unfair = LeftOut(id=problem.id, reason=Reason.UNKNOWABLE, detail=shorten(", ".join(map(quote, knowledge.unknown))))
-    to_fix = fair - to_keep
-    if not to_fix:
-        return unfair
-    # If a missing name keeps a test file from loading, its old tests count as failing too. Alone, they ask for a stub.
-    if fair != passing and to_fix.isdisjoint(_with_status(Status.FAILED, expected, before)):
-        untouched = replace(project_of(problem), tree=change.before, reference={})
-        if to_fix <= passed(verifier.run_tests(replace(problem, project=untouched), {})):
-            return unfair
+    def reliable_tests(self) -> Tests | LeftOut:
+        """The tests that pass after the change and fail without it, or why the commit has none."""
+        if not self._passing:
+            return self._left_out(Reason.TESTS_DO_NOT_RUN, self._after.why_no_test_passes())
+        before = run_trial(self._run_untouched, self.problem, self._again, _REPEATS_BEFORE)
+        to_keep = self._passed(before.first)
+        self._failed_before = self._with(Status.FAILED, before.first)
+        if to_keep == self._passing:
+            return self._why_no_test_fails()
+        tests = Tests(self._passing - to_keep, to_keep, frozenset(), frozenset(), self._limit_s)
+        tests = tests.without_flaky(self._flaky(before, tests))
+        if not tests.to_fix:
+            return LeftOut(id=self.problem.id, reason=Reason.FLAKY_TESTS, flaky_tests=sorted(tests.flaky))
+        return self._why_a_copy_is_tested(tests.to_fix) or tests
 
-    flaky: set[str] = set()
-    for _ in range(_RUNS_AFTER - 1):
-        flaky |= passing - passed(verifier.run_reference(problem))
-    for _ in range(_RUNS_BEFORE - 1):
-        flaky |= to_keep ^ passed(verifier.run_tests(problem, {}))
-    return Tests(to_fix, to_keep & fair, passing - fair, frozenset(), limit_s).without_flaky(flaky)
+    def fair_tests(self, tests: Tests, knowledge: Knowledge) -> Tests | LeftOut:
+        """The tests without those that need what the agent cannot know, or why too few are left."""
+        if not knowledge.variant:
+            return tests
+        problem, scope = self._with_fewest_tests(tests.to_fix)
+        run = self._verifier.run_reference(problem, knowledge.variant)
+        unfair = (tests.to_fix | tests.to_keep) & (scope - self._passed(run))
+        fair = replace(tests, to_fix=tests.to_fix - unfair, to_keep=tests.to_keep - unfair, unfair=unfair)
+        left_out = self._left_out(Reason.UNKNOWABLE, shorten(", ".join(map(quote, knowledge.unknown))))
+        if not fair.to_fix:
+            return left_out
+        # If a missing name keeps a test file from loading, its old tests count as failing. Alone, they ask for a stub.
+        if unfair and fair.to_fix.isdisjoint(self._failed_before):
+            untouched = replace(project_of(self.problem), tree=self._change.before, reference={})
+            if fair.to_fix <= self._passed(self._run_untouched(replace(self.problem, project=untouched))):
+                return left_out
+        return fair
+
+    def _flaky(self, before: Trial, tests: Tests) -> frozenset[str]:
+        """The tests whose result varies. If the repetitions have missed some that matter, all tests are repeated."""
+        after_runs, before_runs = list(self._after.repeats), list(before.repeats)
+        if not tests.to_fix - self._newest.passing <= self._ran_in(after_runs):
+            after_runs += [self._verifier.run_reference(self.problem) for _ in range(REPEATS)]
+        if not tests.to_fix & self._failed_before <= self._ran_in(before_runs):
+            before_runs += [self._run_untouched(self.problem) for _ in range(_REPEATS_BEFORE)]
+        # A test that no repetition has, and no other run either, has a random name.
+        flaky = tests.to_fix - self._newest.passing - self._ran_in(after_runs)
+        for run in after_runs:
+            flaky |= self._with(Status.FAILED, run) | self._with(Status.SKIPPED, run)
+        for run in before_runs:
+            flaky |= (tests.to_fix & self._passed(run)) | (tests.to_keep & self._with(Status.FAILED, run))
+        return flaky
+
+    def _why_no_test_fails(self) -> LeftOut:
+        changed = [edit.path for edit in self._change.source]
+        if self._passed(self._run_without(self.problem, deleted=changed)) == self._passing:
+            return self._left_out(Reason.CODE_NOT_TESTED, f"the same tests pass without {quote(changed[0])}")
+        if failing := self._after.names(Status.FAILED) - self._newest.failing:
+            return self._left_out(Reason.NO_TEST_FAILS, f"{quote(min(failing))} fails after it")
+        return self._left_out(Reason.NO_TEST_FAILS)
+
+    def _why_a_copy_is_tested(self, to_fix: frozenset[str]) -> LeftOut | None:
+        """Whether an answer could pass by making the tests fall back to an installed or compiled copy."""
+        project = project_of(self.problem)
+        editable = [path for path in project.paths() if is_source(path, self._change.roles)]
+        build_files = list(filter(is_build_file, editable))
+        code = [path for path in editable if language_of(path) and path not in build_files]
+        problem, scope = self._with_fewest_tests(to_fix)
+        to_fix &= scope
+        if code and to_fix <= self._passed(self._run_without(problem, deleted=code)):
+            return self._left_out(Reason.COPY_IS_TESTED, "they pass if the source files are deleted")
+        is_built = project.build is not None or _BUILDS.search(project.test) is not None
+        if build_files and is_built and to_fix <= self._passed(self._run_without(problem, emptied=build_files)):
+            return self._left_out(Reason.COPY_IS_TESTED, f"they pass if {quote(build_files[0])} is emptied")
+        return None
+
+    def _with_fewest_tests(self, wanted: Set[str]) -> tuple[Problem, frozenset[str]]:
+        """The problem with only the changed test files if those have the `wanted` tests, and the tests that it runs."""
+        repeated = self._ran_in(self._after.repeats)
+        has_wanted = not wanted.isdisjoint(repeated) and wanted & self._failed_before <= repeated
+        if self._again is None or not has_wanted or not self._changes_only_test_files():
+            return self.problem, self._passing
+        return replace(self.problem, project=replace(project_of(self.problem), test=self._again)), repeated
+
+    def _changes_only_test_files(self) -> bool:
+        """Whether no helper and no data has changed, on which other tests could depend."""
+        return all(own_tests.defines_tests(edit.after) for edit in self._change.tests)
+
+    def _run_untouched(self, problem: Problem) -> TestRun:
+        return self._verifier.run_tests(problem, {})
+
+    def _run_without(self, problem: Problem, deleted: Iterable[str] = (), emptied: Iterable[str] = ()) -> TestRun:
+        gone = frozenset(deleted)
+        files = dict.fromkeys((*gone, *emptied), "")
+        return self._verifier.run_tests(problem, files, Patched(files, gone))
+
+    def _ran_in(self, runs: Sequence[TestRun]) -> frozenset[str]:
+        """The tests that each of these runs has; none if there is no run."""
+        missing = (self._with(Status.MISSING, run) for run in runs)
+        return self._passing.difference(*missing) if runs else frozenset()
+
+    def _passed(self, run: TestRun) -> frozenset[str]:
+        return self._passing & self._with(Status.PASSED, run)
+
+    def _with(self, status: Status, run: TestRun) -> frozenset[str]:
+        return with_status(status, self._expected, _renamed(run, self._after.first))
+
+    def _left_out(self, reason: Reason, detail: str = "") -> LeftOut:
+        return LeftOut(id=self.problem.id, reason=reason, detail=detail)
 
 
-def why_no_test_passes(run: TestRun) -> str:
-    """The cause, as far as the run shows it. The first line can stand alone."""
-    if run.execution.killed_by is not None:
-        return f"they reach the limit on {run.execution.killed_by}"
-    failures = [test.message for test in run.tests if test.status is Status.FAILED]
-    output = "\n".join([*failures[:1], run.output]).strip() or run.report
-    errors = (line.strip() for line in output.split("\n") if _CAUSE.search(line[:500]))
-    first = (
-        next(errors, None) or last_line(output.encode(errors="replace")) or "the command writes no report to $REPORT"
-    )
-    return shorten(f"{first[:300]}\n{output}")
+def _renamed(run: TestRun, first: TestRun) -> TestRun:
+    """A run in which a test with the time in its name has the name that it had in the `first` run."""
+    names, current = {test.name for test in first.tests}, {test.name for test in run.tests}
+    if current <= names:
+        return run
+    earlier: dict[str, list[str]] = {}
+    for name in dict.fromkeys(test.name for test in first.tests if test.name not in current):
+        earlier.setdefault(undated(name), []).append(name)
+    tests = []
+    for test in run.tests:
+        alike = [] if test.name in names else earlier.get(undated(test.name), [])
+        tests.append(replace(test, name=alike.pop(0)) if alike else test)
+    return replace(run, tests=tests)
 
 
 def _candidates(project: Project, after: TestRun) -> list[ExpectedTest]:
@@ -113,10 +215,3 @@ def _candidates(project: Project, after: TestRun) -> list[ExpectedTest]:
 def _rust_module(path: str) -> str:
     file = PurePosixPath(path)
     return file.parent.name if file.stem == "mod" else file.stem
-
-
-def _with_status(status: Status, expected: Sequence[ExpectedTest], run: TestRun) -> frozenset[str]:
-    """The names of the tests with this status, as a verdict would count them."""
-    if run.execution.killed_by is not None:
-        return frozenset()
-    return frozenset(test.name for test in results_of(expected, run.tests) if test.status is status)

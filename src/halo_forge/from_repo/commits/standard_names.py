@@ -9,7 +9,7 @@ import builtins
 import keyword
 import re
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Set
 
 from halo_forge.languages import Language
 
@@ -36,17 +36,25 @@ _BUILT_IN: Mapping[Language | None, list[str]] = {
 }
 _PYTHON_IMPORT = re.compile(r"^[ \t]*(?:import|from) (\w+)(?:[\w.]* import (\([^)]*|.*))?", re.M)
 _GO_IMPORT = re.compile(r'^(?:import |\t)"(?:\w+/)*(\w+)"\s*$', re.M)  # other packages have a dot in their path
+_JAVASCRIPT_IMPORT = re.compile(r"""^import ([^;'"]+) from ['"](?:node:|@[\w-]+/)?([\w-]+)""", re.M)
 
 
-def standard_names(language: Language | None, source: str) -> set[str]:
-    """The keywords and built-in names of a language, and the names that `source` takes from its standard library."""
+def standard_names(language: Language | None, source: str, own: Set[str]) -> set[str]:
+    """The keywords and built-in names of a language, and the names that `source` takes from libraries.
+
+    Args:
+        own: the names of the project's own files and directories. A module of such a name is no library.
+    """
     names = set(_BUILT_IN.get(language, ()))
     owners = {name for name in names if name[0].isupper()}  # as in Math.floor
     if language is Language.GO:
         owners.update(_GO_IMPORT.findall(source))
     if language is Language.PYTHON:
         for module, imported in _PYTHON_IMPORT.findall(source):
-            if module in sys.stdlib_module_names:
+            if module in sys.stdlib_module_names or module not in own:
                 owners.update([module, *re.findall(r"\w+", imported)])
+    if language in (Language.JAVASCRIPT, Language.TYPESCRIPT):
+        for imported, module in _JAVASCRIPT_IMPORT.findall(source):
+            owners.update(() if module in own else re.findall(r"\w+", imported))
     members = (member for owner, member in re.findall(r"\b(\w+)(?:\.|::)(\w+)", source) if owner in owners)
     return names.union(owners, members)

@@ -14,9 +14,11 @@ from halo_forge.dependencies.installed import ECOSYSTEMS
 from halo_forge.errors import quote
 from halo_forge.problems.fields import Text
 from halo_forge.problems.projects.objects import Objects
-from halo_forge.project import Commit, Project, Tree, is_inside
+from halo_forge.project import Commit, Project, Roles, Tree, is_inside
 from halo_forge.types import Problem, SampleForm
 
+SHOWS_TESTS = "shows_tests"
+"""The key of `Problem.metadata` that marks a task whose workspace has the tests that judge it."""
 _NEW_LEVELS = 4  # of directories that an answer may create below the deepest one
 
 
@@ -40,6 +42,11 @@ class CommitRecord(BaseModel):
     tests_to_fix: Annotated[list[str], Field(min_length=1)]
     tests_to_keep: list[str]
     dropped_tests: dict[str, list[str]]
+    build: Text | None = None
+    sources: list[Text] = []
+    supplied: list[Text] = []
+    shows_tests: bool = False
+    described_by: Text | None = None
 
 
 def with_commit(problem: Problem, fields: CommitRecord, objects: Objects) -> Problem:
@@ -53,11 +60,12 @@ def with_commit(problem: Problem, fields: CommitRecord, objects: Objects) -> Pro
     if not all(root == "." or is_inside(root) for root in fields.roots):
         raise ValueError("'repo_commit.roots' has a path that is not inside the tree; write one like src")
     before, tested, after = map(objects.tree, (fields.before, fields.tested, fields.after))
-    commit = Commit(fields.origin, tuple(fields.ecosystems), tuple(fields.roots))
-    project = commit_project(before, tested, after, fields.test, commit)
+    roles = Roles(tuple(fields.sources), tuple(fields.supplied))
+    commit = Commit(fields.origin, tuple(fields.ecosystems), tuple(fields.roots), roles=roles)
+    project = commit_project(tested if fields.shows_tests else before, tested, after, fields.test, commit)
     return replace(
         problem,
-        project=replace(project, expected_tests=(*fields.tests_to_fix, *fields.tests_to_keep)),
+        project=replace(project, build=fields.build, expected_tests=(*fields.tests_to_fix, *fields.tests_to_keep)),
         solution=objects.read(fields.patch).decode(errors="surrogateescape"),
         solution_form=SampleForm.PATCH,
         metadata={
@@ -65,12 +73,16 @@ def with_commit(problem: Problem, fields: CommitRecord, objects: Objects) -> Pro
             "commit_order": fields.order,
             "date": fields.date,
             "repository": fields.repository,
+            **({SHOWS_TESTS: True} if fields.shows_tests else {}),
         },
     )
 
 
 def commit_project(before: Tree, tested: Tree, after: Tree, test: str, commit: Commit) -> Project:
-    """The project of a commit, without expected tests. `tested` has the source of `before` and the tests of `after`."""
+    """The project of a commit, without expected tests.
+
+    An agent starts in `before`. `tested` has the source of `before` and the tests of `after`.
+    """
     hidden = differing(before, tested)
     earlier = {path: before.files[path] for path in hidden if path in before.files}
     changed = differing(tested, after)

@@ -7,12 +7,15 @@ packages are is known only from the user's cache, so that a set cannot choose wh
 from __future__ import annotations
 
 import functools
+import re
 import threading
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.dependencies import installed
+from halo_forge.dependencies.installed.base import Packages
+from halo_forge.dependencies.installed.python import installed_files
 from halo_forge.dependencies.store import Dependency
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.project import Commit, Dependencies, Project, Tree
@@ -26,6 +29,7 @@ from halo_forge.verifiers.python.interpreter import Interpreter, find_interprete
 from halo_forge.verifiers.registry import all_tools
 
 _UNKNOWN_ORIGIN = CommitOrigin(None, [], {}, {}, "", {})
+_MAY_BE_COMPILED = re.compile(r"\.(?:[ch](?:c|h|pp|xx)?|pyx|px[di]|rs|f|f90|cu)$")
 
 
 class CommitSurroundings:
@@ -40,7 +44,8 @@ class CommitSurroundings:
 
     def of(self, project: Project, dependencies: Sequence[Dependency]) -> Surroundings:
         """What the commands of a project get, with the build caches `dependencies`."""
-        key = (project.tree.digest, tuple(project.reference), commit_of(project).origin, tuple(dependencies))
+        origin = commit_of(project).origin
+        key = (project.tree.digest, tuple(project.reference), project.build, origin, tuple(dependencies))
         with self._lock:
             if key not in self._found:
                 self._found[key] = self._find(project, dependencies)
@@ -67,16 +72,22 @@ class CommitSurroundings:
         shown = [*all_tools().directories, *(one.directory for one in dependencies)]
         shown += [directory for one in packages for directory in one.read_only]
         secret = [path for one in packages for path in one.secret]
+        if origin.folders:
+            # Without a build, a change to Python files is tested with the installed extension, which lacks it.
+            compiles = project.build is not None or any(map(_MAY_BE_COMPILED.search, project.reference))
+            secret += installed_files(python.directories, Path(origin.folders[0]), project.tree, compiled=compiles)
         originals = Originals(python, project.tree, commit.roots, map(Path, origin.folders))
         changed = [path for path in project.reference if path.endswith(".py") and path in project.tree.files]
         mounts = originals.mounts(changed, shown=shown, secret=secret)
 
         surroundings = with_tools(python, dependencies)
         env = {**surroundings.env, "CI": "true"}  # or a runner would write a missing snapshot, and pass
+        first = [directory for one in packages for directory in one.path]
+        env["PATH"] = ":".join([*first, env["PATH"]])
         linking = installed.linking_script(line for one in packages for line in one.linking)
         return replace(surroundings, read_only=mounts.read_only, hidden=mounts.hidden, env=env, linking=linking)
 
-    def _packages(self, ecosystem: str, origin: CommitOrigin, tree: Tree) -> installed.Packages:
+    def _packages(self, ecosystem: str, origin: CommitOrigin, tree: Tree) -> Packages:
         # The project may have had another name at this commit.
         names = {*origin.own_names.get(ecosystem, ()), *installed.ECOSYSTEMS[ecosystem].own_names(tree)}
         repository = origin.folders[0] if origin.folders else "/"

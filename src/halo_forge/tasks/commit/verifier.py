@@ -12,9 +12,11 @@ from halo_forge.tasks.commit import inline_tests
 from halo_forge.tasks.commit.surroundings import CommitSurroundings, commit_of, setup_project
 from halo_forge.tasks.project.applying import Patched
 from halo_forge.tasks.project.command import TestRun, project_command
+from halo_forge.tasks.project.expected import ExpectedTest, with_current_names
 from halo_forge.tasks.project.reports import TestResult
 from halo_forge.tasks.project.setup import setup_of
 from halo_forge.tasks.project.verifier import ProjectVerifier, project_of
+from halo_forge.tasks.repository.origins import commit_origin
 from halo_forge.types import Language, Problem, Sample
 from halo_forge.verifiers.base import JudgeContext
 
@@ -48,7 +50,8 @@ class CommitVerifier(ProjectVerifier):
         if patched is not None:
             project, changed = patched.archived(original, changed)
             with_tests = {path: text for path, text in with_tests.items() if path not in patched.deleted}
-        linked = replace(project, build=self.surroundings.of(original, dependencies).linking)
+        linking = self.surroundings.of(original, dependencies).linking
+        linked = replace(project, build=f"{linking}\n{project.build or ''}")
         command = project_command(linked, {**changed, **with_tests}, self._limits(problem), (), {})
         return TestRun.of(self.surroundings.run(original, dependencies, command))
 
@@ -62,5 +65,10 @@ class CommitVerifier(ProjectVerifier):
     def _tests_for_answers(self, project: Project, of_reference: TestRun) -> Sequence[TestResult]:
         return of_reference.tests  # those that a commit adds to its source files are put into every answer
 
+    def _expected(self, project: Project, of_reference: Sequence[TestResult]) -> list[ExpectedTest]:
+        return with_current_names(project.expected_tests, of_reference)
+
     def _advice(self, problem: Problem, cause: str) -> str:
-        return "install the project's dependencies, and repeat its data from-repo command on this machine"
+        if commit_origin(commit_of(project_of(problem)).origin) is None:
+            return "install the project's dependencies, and repeat its data from-repo command on this machine"
+        return "it passed when the task was made, so check what has changed among the installed packages and tools"

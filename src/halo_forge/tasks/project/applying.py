@@ -73,6 +73,9 @@ def apply_patch(context: JudgeContext, project: Project, patch: str) -> Patched 
     named = [path for path in project.paths() if path in patch or not _UNQUOTED_PATH.fullmatch(path)]
     old = files_of(project, filter(project.is_visible, named))
     hidden = [path for path in named if path not in old.files]
+    # An agent may also have had a test file that the hidden tests no longer have.
+    gone = set(project.hidden or ()).difference(project.paths())
+    hidden += [path for path in sorted(gone) if path in patch or not _UNQUOTED_PATH.fullmatch(path)]
     execution = _run_git(context, old, patch, hidden)
     if not execution.stdout.startswith(_STARTED):
         raise JudgeError(f"git is needed to apply a patch, and did not start: {last_line(execution.stderr)}")

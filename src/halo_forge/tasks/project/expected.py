@@ -12,6 +12,9 @@ from halo_forge.tasks.project.reports import Status, TestResult, unescaped
 _LONGEST_NAME = 500  # characters that are searched for the end of a module or class
 _SIGNATURE = re.compile(r"(?<=\w)[({][\w ,.$]*[)}]?$")  # JUnit's twice(int)[1]
 _VARYING = re.compile(r"(?:0x)?[0-9a-f]*\d[0-9a-f]*")  # times, addresses, random ids
+_DATE_WORD = re.compile(
+    r"(?<![A-Za-z])(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|Mon|Tue|Wed|Thu|Fri|Sat|Sun)[a-z]{0,6}(?![a-z])"
+)
 
 
 class ExpectedTest(NamedTuple):
@@ -55,6 +58,28 @@ def results_of(expected: Sequence[ExpectedTest], reported: Sequence[TestResult])
         if test.passes or worst.status is Status.FAILED:
             results.append(TestResult(test.name, worst.status, worst.message))
     return results
+
+
+def with_current_names(names: Sequence[str], reported: Sequence[TestResult]) -> list[ExpectedTest]:
+    """Like `expected_from`, for names that an earlier report gave. One with a date or a time in it may have changed."""
+    index, known = _Index(reported), set(names)
+    renamed = defaultdict[str, list[str]](list)
+    for name, tests in reversed(index.exact.items()):
+        if name not in known and tests[0].status is Status.PASSED:
+            renamed[undated(name)].append(name)
+    expected = []
+    for name in names:
+        if not (found := index.loose(name)) and (alike := renamed.get(undated(name))):
+            current = alike.pop()
+            expected.append(ExpectedTest(current, _not_skipped(index.exact[current]), is_exact=True))
+        else:
+            expected.append(ExpectedTest(name, max(1, _not_skipped(found))))
+    return expected
+
+
+def undated(name: str) -> str:
+    """A test's name without its numbers, months and days of the week."""
+    return _DATE_WORD.sub("0", _VARYING.sub("0", name[:_LONGEST_NAME]))
 
 
 def has_variants(expected: Sequence[ExpectedTest], reported: Sequence[TestResult]) -> bool:

@@ -16,7 +16,9 @@ NO_TEST_REPORTED = "no test was reported"  # starts the detail of such a verdict
 
 _MOST_READ = 200_000  # characters of an output
 _MOST_NAMED = 10  # tests
-_NOT_COMPILED = re.compile(r"\b(?:Syntax|Indentation|Tab)Error\b|\[(?:build|setup) failed\]|error: could not compile")
+_NOT_COMPILED = re.compile(
+    r"\b(?:Syntax|Indentation|Tab)Error\b|\[(?:build|setup) failed\]|error: could not compile|\] COMPILATION ERROR"
+)
 _MISSING = re.compile(
     r"No module named '?([\w.]+)|Cannot find (?:module|package) ['\"]([^'\"]+)|package ([\w.]+) does not exist"
     r"|fatal error: (?:([\w./+-]+): No such file|'([\w./+-]+)' file not found)|cannot find -l([\w+-]+)"

@@ -83,7 +83,12 @@ def belongs_to_tests(project: Project, path: str, text: str) -> bool:
 
 def looks_like_tests(path: str, text: str) -> bool:
     """Whether a file has the name of a test file, or defines a test."""
-    return _TEST_FILE.search(path) is not None or _DEFINITION.search(text) is not None
+    return _TEST_FILE.search(path) is not None or defines_tests(text)
+
+
+def defines_tests(text: str) -> bool:
+    """Whether a file defines a test."""
+    return _DEFINITION.search(text) is not None
 
 
 def steers_runner(path: str, before: str, after: str) -> bool:

@@ -220,7 +220,7 @@ class ProjectVerifier:
         project = project_of(problem)
         run = self.run_reference(problem)
         tests = self._tests_for_answers(project, run)
-        expected = expected_from(project.expected_tests, tests)
+        expected = self._expected(project, tests)
         builder = VerdictBuilder(Sample(problem.id, 0, ""))
         verdict = _verdict(run, project, expected, self._limits(problem), builder)
         if run.tests and not tests:
@@ -243,6 +243,9 @@ class ProjectVerifier:
     def _tests_for_answers(self, project: Project, of_reference: TestRun) -> Sequence[TestResult]:
         """Those of the reference's tests that run for an answer too."""
         return own_tests.without_reference_tests(project, of_reference.tests)
+
+    def _expected(self, project: Project, of_reference: Sequence[TestResult]) -> list[ExpectedTest]:
+        return expected_from(project.expected_tests, of_reference)
 
     def _advice(self, problem: Problem, cause: str) -> str | None:
         """What may help if the reference fails for this `cause`."""

@@ -121,13 +121,12 @@ def _top_level_packages(modules: Iterable[PurePosixPath]) -> set[PurePosixPath]:
 
 
 def _with_bytecode(path: Path) -> list[Path]:
-    """The existing files or directory of a module or package, including its bytecode files."""
+    """The existing files or directory of a module or package, including its bytecode and its compiled form."""
     if path.suffix != ".py":
         return [path] if path.exists() else []
     stem = glob.escape(path.stem)
-    return [
-        file for pattern in ("{}.py", "{}.pyc", "__pycache__/{}.*") for file in path.parent.glob(pattern.format(stem))
-    ]
+    patterns = ("{}.py", "{}.pyc", "__pycache__/{}.*", "{}.*.so")
+    return [file for pattern in patterns for file in path.parent.glob(pattern.format(stem))]
 
 
 def _is_copy(file: Path, source: bytes) -> bool:

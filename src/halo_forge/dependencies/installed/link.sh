@@ -13,6 +13,12 @@ link_node_modules() (
     done
 )
 
+# pnpm would download the version of itself that the project names, and install packages before a script.
+link_package_managers() {
+    printf '%s\n' manage-package-manager-versions=false package-manager-strict=false verify-deps-before-run=false \
+        loglevel=error update-notifier=false >"$HOME/.npmrc"
+}
+
 # $1 is the module cache, if there is one.
 link_go() (
     mkdir -p "$HOME/.config/go" "$HOME/.cache" || exit
@@ -22,12 +28,29 @@ link_go() (
     # go writes new files beside the links. trim.txt postpones its clean-up.
     cp -rs "$PREBUILT/go-build" "$HOME/.cache" && rm -f "$HOME/.cache/go-build/trim.txt" || exit
     date +%s >"$HOME/.cache/go-build/trim.txt"
+    # An old go.mod may name versions that the user no longer has. Those of the newest commit then take their place.
+    [ -d "$PREBUILT/manifests" ] || exit 0
+    find "$PREBUILT/manifests" -name go.mod -printf '%P\n' | while read -r manifest; do
+        module=$(dirname "$manifest")
+        if [ -f "$manifest" ] && ! cmp -s "$manifest" "$PREBUILT/manifests/$manifest" && lacks_modules "$module"; then
+            cp "$PREBUILT/manifests/$module"/go.* "$module" || exit
+        fi
+    done
 )
+
+lacks_modules() {
+    (cd "$1" && go list -deps -test ./... 2>&1 >/dev/null) | grep -q -e GOPROXY=off -e 'requires go >='
+}
 
 # The arguments are the packages that the project imports.
 prebuild_go() {
-    # Some of them exist only for other systems.
-    go list -e -f '{{if not .Incomplete}}{{.ImportPath}}{{end}}' testing testing/internal/testdeps "$@" | xargs go build
+    cp -r . "$PREBUILT/manifests"
+    find . -name go.mod | while read -r manifest; do
+        # Some packages exist only for other systems, or for another module.
+        (cd "$(dirname "$manifest")" &&
+            go list -e -f '{{if not .Incomplete}}{{.ImportPath}}{{end}}' testing testing/internal/testdeps "$@" |
+            xargs go build)
+    done
     cp -r "$HOME/.cache/go-build" "$PREBUILT"
 }
 
@@ -50,4 +73,25 @@ link_cargo() (
 prebuild_cargo() {
     cargo test --workspace --tests --no-run
     mkdir -p "$HOME/target" && cp -r "$HOME/target" "$PREBUILT"
+}
+
+# $1 is the text of the settings. The script mvn reads .mavenrc, which may change its arguments.
+link_maven() {
+    mkdir -p "$HOME/.m2" && printf '%s\n' "$1" >"$HOME/.m2/settings.xml" || return
+    cat >"$HOME/.mavenrc" <<'END'
+MAVEN_OPTS="-Duser.home=$HOME -Xss16m -XX:+UseSerialGC -XX:TieredStopAtLevel=1"
+# The local repository is read-only, and its files count from whichever server they came.
+MAVEN_OPTS="$MAVEN_OPTS -Daether.syncContext.named.factory=noop -Daether.enhancedLocalRepository.trackingFilename=none"
+# Only the tests judge an answer, and not its style. Some of these plug-ins need the history or a network.
+for plugin in checkstyle spotless.check spotless.apply pmd rat license enforcer animal.sniffer jacoco \
+    maven.gitcommitid maven.buildNumber formatter fmt; do
+    MAVEN_OPTS="$MAVEN_OPTS -D$plugin.skip=true"
+done
+set -- --global-settings "$HOME/.m2/settings.xml" "$@"
+END
+}
+
+# The arguments are the lines of a script for cmake -C.
+link_cmake() {
+    printf '%s\n' "$@" >"$HOME/installed.cmake"
 }

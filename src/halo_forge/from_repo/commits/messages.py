@@ -1,0 +1,59 @@
+"""Collects what the authors wrote about a commit or a merged branch: its messages, and its entry in the changelog."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+
+from halo_forge.from_repo.commits.change import Edit, language_of, text_of
+from halo_forge.problems.projects.commits import differing
+from halo_forge.project import Tree, is_test_file
+
+_TRAILER = re.compile(r"^(?:[\w-]+-by|Change-Id|Reviewed-on|Cc):.*\n?|^-{5,}\s*\Z", re.I | re.M)
+_OF_A_MERGE = re.compile(r"\AMerge (?:pull request #\d+|(?:remote-tracking )?branch) .*|^See merge request .*", re.M)
+_NO_DESCRIPTION = re.compile(r"^\w+(?:\([^)]*\))?!?: |https?://\S+|(?i:clos|fix|resolv)\w* #\d+", re.M)
+_FEWEST_WORDS = 3
+_NO_NEW_BEHAVIOUR = re.compile(r"(?:build|chore|ci|docs|perf|refactor|style|test)(?:\([^)]*\))?: ", re.I)
+_CHANGELOG = re.compile(
+    r"(?:^|/)(?:change(?:s|log)|news|history|release[-_]?notes|releases)(?:\.(?:md|rst|txt|adoc))?$"
+    r"|(?:^|/)(?:\.changeset|change(?:s|log)(?:\.d)?|news(?:fragments)?)/[^/]+$",
+    re.I,
+)
+_NO_ENTRY = re.compile(r"""\s*(?:#|[-=~^]{3,}\s*$|["'][^"']+["']: (?:major|minor|patch)|\[[^]]+\]: http)""")
+_LONGEST_ENTRY = 30  # lines; a longer one is that of a release
+
+
+def told_about(message: str, of_branch: Sequence[str], before: Tree, after: Tree) -> str:
+    """The description of a commit with this message. For a merge, `of_branch` has the messages of its commits."""
+    parts = [_without_trailers(_OF_A_MERGE.sub("", message))]
+    for text in map(_without_trailers, of_branch):
+        is_new = not any(text in part for part in parts)
+        parts += [text] if is_new and not says_too_little(text) and not _OF_A_MERGE.match(text) else []
+    if entry := "\n".join(_changelog_entries(before, after)):
+        parts.append(f"From the changelog:\n{entry}")
+    return "\n\n".join(filter(None, parts))
+
+
+def says_too_little(message: str) -> bool:
+    """Whether a message is too short to describe a change, as ``fix: typo`` is."""
+    described = _NO_DESCRIPTION.sub("", message)
+    ideographs = re.findall(r"[\u3040-\u9fff]", described)  # such scripts have no spaces between their words
+    return len(re.findall(r"[^\W\d]\w*", described)) + len(ideographs) // 2 < _FEWEST_WORDS
+
+
+def denies_a_change(message: str) -> bool:
+    """Whether a message's prefix says that the behaviour stays the same. It then cannot explain a failing test."""
+    return _NO_NEW_BEHAVIOUR.match(message) is not None
+
+
+def _without_trailers(message: str) -> str:
+    """A commit's message without the lines that name people and reviews."""
+    return _TRAILER.sub("", _TRAILER.sub("", message.replace("\r\n", "\n")).strip()).strip()
+
+
+def _changelog_entries(before: Tree, after: Tree) -> Iterator[str]:
+    for path in differing(before, after):
+        if _CHANGELOG.search(path) and not is_test_file(path) and language_of(path) is None:
+            added = Edit(path, text_of(before, path), text_of(after, path)).added_lines()
+            lines = [line.rstrip() for line in added if line.strip() and not _NO_ENTRY.match(line)]
+            yield from lines if len(lines) <= _LONGEST_ENTRY else ()

@@ -1,0 +1,82 @@
+"""Makes the projects of one repository's commits, and prepares the judge for them."""
+
+from __future__ import annotations
+
+import shutil
+import threading
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+
+from halo_forge.errors import Cancelled, ToolchainError, UserError
+from halo_forge.from_repo.commits.change import language_of
+from halo_forge.from_repo.commits.suites import Commands, Suites
+from halo_forge.from_repo.files import import_roots
+from halo_forge.from_repo.request import SetRequest
+from halo_forge.languages import Language
+from halo_forge.problems.projects.commits import commit_project
+from halo_forge.project import Commit, Project, Roles, Tree
+from halo_forge.tasks.commit.verifier import CommitVerifier
+from halo_forge.tasks.opening import OpenJudge
+from halo_forge.types import Problem
+
+_GENERATED = ("_version.py", "version.py", "__version__.py")
+
+
+@dataclass(frozen=True, slots=True)
+class Projects:
+    """Safe to use from several threads at once. `key` is that of `Commit.origin`."""
+
+    request: SetRequest
+    key: str
+    suites: Suites
+    judge: OpenJudge
+    verifier: CommitVerifier
+    cancel: threading.Event
+
+    def of(self, before: Tree, tested: Tree, after: Tree, commands: Commands, roles: Roles) -> Project:
+        """The project with these trees, without expected tests."""
+        commit = Commit(self.key, self.suites.runner.ecosystems, self.roots(after), roles=roles)
+        return replace(commit_project(before, tested, after, commands.test, commit), build=commands.build)
+
+    def roots(self, tree: Tree) -> tuple[str, ...]:
+        """The directories from which Python imports the project; none if the tests need no Python."""
+        python = self.judge.context.python
+        return () if python is None else import_roots(self.request.root, tree, python)
+
+    def language(self, paths: Iterable[str]) -> Language:
+        """The language of most of these files, if the runner can test it. A run needs the tools of this language."""
+        usual = self.suites.runner.language
+        counts = Counter(filter(None, map(language_of, paths)))
+        language = counts.most_common(1)[0][0] if counts else usual
+        if language is Language.TYPESCRIPT and shutil.which("tsc") is None:  # the project has its own
+            language = Language.JAVASCRIPT
+        is_typescript = usual is Language.JAVASCRIPT and language is Language.TYPESCRIPT
+        return language if is_typescript or self.request.spec.test is not None else usual
+
+    def with_generated(self, tree: Tree) -> Tree:
+        """The tree with the version files that installing a Python project has written into its packages."""
+        packages = [path.removesuffix("__init__.py") for path in tree.files if path.endswith("/__init__.py")]
+        wanted = {package + name for package in packages for name in _GENERATED}
+        missing = wanted - tree.files.keys() - self.request.history.tracked
+        files = {path: self.request.root / path for path in sorted(missing)}
+        generated = {
+            path: file.read_bytes() for path, file in files.items() if file.is_file() and not file.is_symlink()
+        }
+        return Tree({**tree.files, **generated}, tree.executable)
+
+    def prepare(self, problem: Problem) -> None:
+        """Test the tools of a problem's language, and compile its dependencies unless they are in the cache."""
+
+        def stop_if_cancelled() -> None:
+            if self.cancel.is_set():
+                raise Cancelled("stopped")
+
+        try:
+            self.judge.prepare_once(problem.language)
+        except ToolchainError as error:
+            raise ToolchainError(str(error).partition(" or choose")[0]) from None
+        for dependency in self.verifier.dependencies(problem):
+            state = dependency.prepare(on_wait=stop_if_cancelled)
+            if state.version is None:
+                raise UserError(f"the dependencies of {self.request.typed} could not be compiled: {state.remark}")
