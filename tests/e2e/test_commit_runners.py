@@ -80,18 +80,18 @@ def test_visible_tests_need_no_message_and_are_not_compared_with_hidden_ones(hal
 @needs("node")
 def test_a_workspaces_package_is_tested_by_its_script_after_a_build(halo: CommandLine, tmp_path: Path) -> None:
     repository = halo.directory / "project"
-    core = {"name": "core", "main": "dist/index.js", "scripts": {"build": "mkdir -p dist && cp index.js dist"}}
+    core = {"name": "core", "main": "dist/index.js", "scripts": {"build": "mkdir -p dist && cp two.js dist/index.js"}}
     app = {"name": "app", "dependencies": {"core": "*"}, "scripts": {"test": "eslint . && node --test a.test.js"}}
     test = 'require("node:test")("doubles %s", () => require("assert").equal(require("./a.js")(%s), 2 * %s));\n'
     files = {"package.json": "{}", "core/package.json": json.dumps(core), "app/package.json": json.dumps(app)}
-    files |= {"core/index.js": "module.exports = 2;\n", "app/a.js": 'module.exports = (n) => require("core");\n'}
+    files |= {"core/two.js": "module.exports = 2;\n", "app/a.js": 'module.exports = (n) => require("core");\n'}
     commit(repository, "Start", files | {"app/a.test.js": test % (1, 1, 1), ".gitignore": "dist\n"})
     fixed = {"app/a.js": 'module.exports = (n) => n * require("core");\n', "app/a.test.js": test % (7, 7, 7)}
     name = commit(repository, "Double every number", fixed)
     (repository / "node_modules").mkdir()
     (repository / "node_modules/core").symlink_to("../core")
     problems = only_task(halo)
-    usage = "(cd core && mkdir -p dist && cp index.js dist) && (cd app && node --test a.test.js)"
+    usage = "(cd core && mkdir -p dist && cp two.js dist/index.js) && (cd app && node --test a.test.js)"
     assert f"`{usage}`" in lines_of(problems / "problems.jsonl")[name]["prompt"]
     outputs, record = play(problems, name, [f"sed -i 's/=> /=> n * /' app/a.js; {usage}"], tmp_path)
     assert (outputs[0].startswith("exit status 0"), record["passed"]) == (True, True)

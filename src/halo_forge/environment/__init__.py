@@ -29,6 +29,7 @@ SETTINGS = (
     *("time_limit", "memory_limit", "compile_flags", "python", "workers", "cluster", "sandbox"),
 )
 """The settings of a run that an environment takes too."""
+OVER = "The episode is over, so the command was not run."
 
 
 class Description(NamedTuple):

@@ -13,7 +13,7 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 
 from halo_forge._util.remote import sendable
-from halo_forge.environment import Description
+from halo_forge.environment import OVER, Description
 from halo_forge.episode import AgentFormat, Episode
 from halo_forge.errors import Cancelled, JudgeError, UserError
 from halo_forge.events import Event, Note, ignore
@@ -34,8 +34,6 @@ from halo_forge.types import Answer, Problem, Sample, Verdict
 from halo_forge.verifiers.verdict import judge
 
 _log = logging.getLogger(__name__)
-
-_OVER = "The episode is over, so the command was not run."
 
 
 @dataclass(slots=True)
@@ -95,7 +93,7 @@ class Episodes:
         """The observation, and whether the episode is over."""
         with self._working(key) as state:
             if state.submitted is not None or state.steps >= self._max_steps:
-                return _OVER, True
+                return OVER, True
             state.steps += 1
             result = self._host.run(key, command)
             state.submitted = self._config.submitting.submission(result)

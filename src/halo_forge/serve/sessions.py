@@ -14,14 +14,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from http import HTTPStatus
 
-from halo_forge.environment import Environment, OpenEpisode
+from halo_forge.environment import OVER, Environment, OpenEpisode
 from halo_forge.episode import TOOL_ARGUMENT, TOOL_NAME
 from halo_forge.errors import JudgeError, UserError, quote
 from halo_forge.serve.refused import Refused
 from halo_forge.types import JSONObject, Verdict
 
 COOKIE = "halo_forge_session"
-_OVER = "The episode is over, so the command was not run."
 _CHECKS_PER_EXPIRY = 10
 _MAX_ENDED = 10_000  # sessions whose result is kept for a repeated request
 
@@ -73,7 +72,7 @@ class Sessions:
                 return f"There is no tool {tool[:100]!r}."
             if not isinstance(command, str):
                 return f"The tool call has no text as its argument '{TOOL_ARGUMENT}'."
-            return _OVER if session.verdict is not None else await session.episode.arun(command)
+            return OVER if session.verdict is not None else await session.episode.arun(command)
 
     def fail(self, name: str | None, why: str) -> None:
         """Give a session no reward, because its model has not got the result of a call."""

@@ -25,7 +25,7 @@ _MAPPED = re.compile(r"^MAPPING\b.*", re.M)
 def installed_files(directories: Iterable[str], repository: Path, tree: Tree, *, compiled: bool) -> Iterator[Path]:
     """The import hooks of the project's editable installation and, if `compiled`, its compiled modules."""
     names = {normalised(found[1].decode()) for path in _MANIFESTS if (found := _NAME.search(tree.files.get(path, b"")))}
-    for metadata in matching(map(Path, directories), ["*.dist-info"]):
+    for metadata in matching(map(Path, directories), ["*.dist-info", "*.egg-info"]):
         source, is_editable = _source(metadata)
         is_own = source == repository or normalised(metadata.name.partition("-")[0]) in names
         if not is_own:
@@ -58,6 +58,9 @@ def _source(metadata: Path) -> tuple[Path | None, bool]:
 
 
 def _recorded(metadata: Path) -> list[str]:
+    """The files of a package, relative to the directory in which it is installed."""
+    with suppress(OSError):  # after setup.py install
+        return [f"{metadata.name}/{line}" for line in (metadata / "installed-files.txt").read_text().splitlines()]
     with suppress(OSError, csv.Error):
         return [row[0] for row in csv.reader((metadata / "RECORD").read_text(errors="replace").splitlines()) if row]
     return []
