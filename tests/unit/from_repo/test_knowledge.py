@@ -55,7 +55,7 @@ SOURCES = {
     "a.hpp": (
         "namespace n {\n#ifdef X\nenum class Mode { Replace, Append = 2 };\n#endif\nclass LIB_API A {\n  int n = 1;\n"
         " public:\n  A(int a) : n(a) {}\n  LIB_NODISCARD\n  const int&\n  f(Mode m = Mode::Append) const;\n"
-        "  template <typename T>\n  void g(T t) { int x; }\n};\n}\n",
+        "  template <typename T>\n  void g(T t) { int x; }\n};\nconst int& A::f(Mode m) const {}\n}\n",
         [
             "namespace n",
             "enum class Mode",

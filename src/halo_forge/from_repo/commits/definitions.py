@@ -244,6 +244,8 @@ class _Reader:
                 "property",
                 *(("type",) if node.type.startswith(("impl", "gen")) else ()),
             )
+            if node.type == "qualified_identifier":  # in C++, the body of a member that its class has declared
+                return None
             inner = next(filter(None, map(node.child_by_field_name, fields)), None)
             # Some grammars give no name to the child that has the name.
             inner = inner or next((one for one in node.named_children if _HAS_A_NAME.search(one.type)), None)
