@@ -49,12 +49,12 @@ def test_a_test_script_keeps_its_settings(scripts: dict[str, str], everything: s
 
 def test_the_packages_that_one_imports_are_built_in_their_order() -> None:
     def package(name: str, *needs: str) -> dict[str, Any]:
-        scripts = {"build": f"make {name} && eslint ."}
+        scripts = {"build": f"eslint . && make {name} 2>&1"}
         return {"name": name, "main": "dist/a.js", "scripts": scripts, "dependencies": dict.fromkeys(needs, "*")}
 
     tree = tree_of({"": {}, "a/": package("a", "b"), "b/": package("b", "c", "a"), "c/": package("c"), "d/": {}})
     nothing, imported, _ = [*builds_for(["a"], tree), None][:3]
-    assert (nothing, imported) == ("", "(cd c && make c) && (cd b && make b)")
+    assert (nothing, imported) == ("", "(cd c && make c 2>&1) && (cd b && make b 2>&1)")
 
 
 def test_cmake_gets_the_users_options_with_tests_and_without_examples() -> None:
@@ -71,4 +71,5 @@ def test_cmake_gets_the_users_options_with_tests_and_without_examples() -> None:
 
 def test_the_build_requirements_that_an_environment_lacks_are_named() -> None:
     tree = Tree({"pyproject.toml": b'[build-system]\nrequires = ["setuptools>=80", "wheel", "Cython~=3.0"]\n'})
-    assert missing_build_requirements(tree, ["setuptools"]) == ["Cython"]
+    assert missing_build_requirements(tree, {"setuptools": "66.1"}) == ["setuptools>=80", "Cython~=3.0"]
+    assert missing_build_requirements(tree, {"setuptools": "80", "cython": "3.1.2"}) == []

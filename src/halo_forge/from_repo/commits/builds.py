@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 import tomllib
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 
 from halo_forge.dependencies.installed.python import normalised
@@ -64,11 +64,20 @@ def extension_build(tree: Tree, root: str) -> str | None:
     return f"{_WITHOUT_HISTORY} python {setup} --quiet build_ext --inplace --force"
 
 
-def missing_build_requirements(tree: Tree, installed: Collection[str]) -> list[str]:
-    """The packages that building a Python project needs, and that are not `installed`. pip keeps them elsewhere."""
-    stated = _build_system(tree).get("requires", ["setuptools"])
-    names = (re.split(r"[^\w.-]", str(one))[0] for one in stated if ";" not in str(one))
-    return [name for name in names if normalised(name) not in {*installed, "wheel"}]
+def missing_build_requirements(tree: Tree, installed: Mapping[str, str]) -> list[str]:
+    """What building a Python project needs, and the `installed` versions lack. pip builds in another environment."""
+    missing = []
+    for requirement in map(str, _build_system(tree).get("requires", ["setuptools"])):
+        name = normalised(re.split(r"[^\w.-]", requirement)[0])
+        lowest = re.search(r"[>~=]=\s*([\d.]+)", requirement)
+        is_too_old = lowest is not None and _numbers(installed.get(name, "")) < _numbers(lowest[1])
+        if (name not in installed or is_too_old) and name != "wheel" and ";" not in requirement:
+            missing.append(requirement)
+    return missing
+
+
+def _numbers(version: str) -> list[int]:
+    return list(map(int, re.findall(r"\d+", re.sub(r"(?:\.0)+$", "", version))))
 
 
 def _build_system(tree: Tree) -> JSONObject:

@@ -19,7 +19,7 @@ _EXTENSIONS = NAMES | {
     **dict.fromkeys(("mts", "cts"), Language.TYPESCRIPT),
     **dict.fromkeys(("hh", "ipp", "inl"), Language.CPP),
 }
-_DECLARES = re.compile(r"(?:^|/)(?:pom\.xml|CMakeLists\.txt|\.[^/]*)$|\.cmake$")
+_DECLARES = re.compile(r"(?:^|/)(?:pom\.xml|CMakeLists\.txt|\.[^/]*)$|\.(?:cmake|gradle|gradle\.kts)$")
 
 
 @dataclass(frozen=True, slots=True)

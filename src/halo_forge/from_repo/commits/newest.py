@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
+from importlib.metadata import distributions
 from pathlib import Path
 
 from halo_forge._util.cache import cache_path
@@ -162,8 +164,8 @@ def _build_advice(projects: Projects, tree: Tree) -> str | None:
     python = projects.judge.context.python
     if python is None or projects.suites.runner is not PYTEST or builds.extension_build(tree, ".") is None:
         return None
-    tools = [name for name in ("setuptools",) if any(Path(one, name).is_dir() for one in python.directories)]
-    missing = builds.missing_build_requirements(tree, [*tools, *(python.packages or ())])
-    return (
-        f"install {' '.join(missing)} into the environment, because building the project needs it" if missing else None
-    )
+    # `packages` leaves out the installers.
+    tools = {"setuptools": one.version for one in distributions(name="setuptools", path=list(python.directories))}
+    if not (missing := builds.missing_build_requirements(tree, {**tools, **(python.packages or {})})):
+        return None
+    return f"building the project needs more in its environment, so run there: pip install {shlex.join(missing)}"

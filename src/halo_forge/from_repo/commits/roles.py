@@ -24,7 +24,9 @@ _DEFINES_TESTS = re.compile(
     re.M,
 )
 _IMPORTS_RUNNER = re.compile(rb"^(?:import|from) (?:pytest|unittest)\b", re.M)
-_CONFIGURES_TESTS = re.compile(r"(?:^|/)(?:pom\.xml|\.mvn/.*|\.mocharc\.\w+|mocha\.opts|CMakePresets\.json)$")
+_CONFIGURES_TESTS = re.compile(
+    r"(?:^|/)(?:pom\.xml|\.mvn/.*|\w+\.gradle(?:\.kts)?|\.mocharc\.\w+|mocha\.opts|CMakePresets\.json)$"
+)
 _REGISTERS_TESTS = re.compile(rb"^\s*(?:add_test|\w+_(?:discover|add)_tests)\s*\(", re.I | re.M)
 _CMAKE_FILE = re.compile(r"(?:^|/)CMakeLists\.txt$|\.cmake$")
 _BUILD_FILE = re.compile(

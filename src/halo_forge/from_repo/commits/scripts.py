@@ -20,7 +20,7 @@ from halo_forge.project import Tree
 from halo_forge.types import JSONObject
 
 _QUOTED = r""""(?:[^"\\]|\\.)*"|'[^']*'"""
-_STEP = re.compile(rf"(?:{_QUOTED}|[^&;]|&(?!&))+")
+_STEP = re.compile(rf"(?:{_QUOTED}|[^&;]|(?<!&)&(?!&))+")
 _WORD = re.compile(rf"(?:{_QUOTED}|\S)+")
 _ASSIGNMENT = re.compile(r"[A-Za-z_]\w*=")
 _CALL = re.compile(
