@@ -165,7 +165,7 @@ def _build_advice(projects: Projects, tree: Tree) -> str | None:
     if python is None or projects.suites.runner is not PYTEST or builds.extension_build(tree, ".") is None:
         return None
     # `packages` leaves out the installers.
-    tools = {"setuptools": one.version for one in distributions(name="setuptools", path=list(python.directories))}
+    tools = {one.name: one.version for one in distributions(name="setuptools", path=list(python.directories))}
     if not (missing := builds.missing_build_requirements(tree, {**tools, **(python.packages or {})})):
         return None
     return f"building the project needs more in its environment, so run there: pip install {shlex.join(missing)}"
