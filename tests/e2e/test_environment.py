@@ -63,7 +63,7 @@ def test_an_episode_is_played_and_judged(environment: hf.Environment) -> None:
         assert episode.verdict().outcome == "no_code"
         episode.run(FIX)
         assert episode.verdict().passed
-    with pytest.raises(hf.JudgeError, match="the episode is closed"):
+    with pytest.raises(hf.UserError, match="this episode is closed"):
         episode.run("true")
 
 

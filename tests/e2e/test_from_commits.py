@@ -211,7 +211,7 @@ def test_data_check_keeps_the_task(steady: Path, halo: CommandLine) -> None:
 @pytest.mark.parametrize(
     ("words", "cause"),
     [
-        (("calc", "-o", "mine", "--show-tests"), "was made with other --show-tests"),
+        (("calc", "-o", "mine", "--show-tests"), "was made without --show-tests"),
         (("calc", "-o", "new", "--commits", "--since", "2027-01"), "is after the newest commit"),
         (("calc", "-o", "new", "--test", "true"), "writes no report to $REPORT"),
         (("calc", "-o", "new", "--test", "true", "--tests", "tests"), "give the whole command with --test"),

@@ -289,7 +289,7 @@ class OpenEpisode:
 
     def _submit(self, method: str, *arguments: object) -> Future[Any]:
         if not self._finalizer.alive:
-            raise JudgeError("the episode is closed")
+            raise UserError("this episode is closed; ask for its verdict before you close it")
         return self._remote.submit(method, self._key, *arguments, in_order_with=self._key)
 
 

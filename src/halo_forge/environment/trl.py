@@ -69,7 +69,9 @@ class Agent:
             self._reward, self._rollouts.end_together = None, False
         try:
             return _FAILED if self._episode is None else await self._episode.arun(command)
-        except JudgeError:  # the episode has no reward now, so nothing is learnt from this text
+        except (JudgeError, UserError):  # the episode has no reward now, so nothing is learnt from this text
+            if not isinstance(command, str):  # the model's own mistake, which TRL shows it
+                raise
             return _FAILED
 
     del bash.__annotations__["return"]  # it would become a part of the tool's schema, and so of the prompt
@@ -92,5 +94,5 @@ class Agent:
 async def _reward_of(episode: OpenEpisode) -> float | str:
     try:
         return float((await episode.averdict()).passed)
-    except JudgeError as error:
+    except (JudgeError, UserError) as error:
         return str(error)

@@ -84,7 +84,9 @@ class SetFolder:
         except (OSError, ValidationError):
             raise StoreError(f"{quote_path(str(self.path / MANIFEST))} cannot be read; {advice}") from None
         if differing := [name for name, value in inputs.items() if manifest.inputs.get(name) != value]:
-            raise StoreError(f"the set in {quote_path(str(self.path))} was made with other {differing[0]}; {advice}")
+            name = differing[0]
+            how = "without" if inputs[name] is True else "with" if manifest.inputs.get(name) is True else "with other"
+            raise StoreError(f"the set in {quote_path(str(self.path))} was made {how} {name}; {advice}")
         return manifest
 
     @contextmanager
