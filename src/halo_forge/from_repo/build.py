@@ -49,9 +49,10 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
         )
     try:
         request = SetRequest.of(spec)
-        if (refusal := request.history.refusal) is not None and not _wants_commits(request):
+        wants_commits = _wants_commits(request)
+        if (refusal := request.history.refusal) is not None and not wants_commits:
             listener(Note(f"note: all files are used as they are, because {refusal}"))
-        of_functions = None if _wants_commits(request) else _make_from_functions(request, listener, cancel)
+        of_functions = None if wants_commits else _make_from_functions(request, listener, cancel)
         folder, untried = of_functions or make_from_commits(request, listener, cancel)
     except Cancelled:
         listener(Note("stopped; run the same command to resume"))

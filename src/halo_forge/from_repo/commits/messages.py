@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from halo_forge.from_repo.commits.change import Edit, language_of, text_of
+from halo_forge.from_repo.commits.definitions import WORD
 from halo_forge.problems.projects.commits import differing
 from halo_forge.project import Tree, is_test_file
 
@@ -38,7 +39,7 @@ def says_too_little(message: str) -> bool:
     """Whether a message is too short to describe a change, as ``fix: typo`` is."""
     described = _NO_DESCRIPTION.sub("", message)
     ideographs = re.findall(r"[\u3040-\u9fff]", described)  # such scripts have no spaces between their words
-    return len(re.findall(r"[^\W\d]\w*", described)) + len(ideographs) // 2 < _FEWEST_WORDS
+    return len(WORD.findall(described)) + len(ideographs) // 2 < _FEWEST_WORDS
 
 
 def denies_a_change(message: str) -> bool:

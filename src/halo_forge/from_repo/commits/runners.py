@@ -50,6 +50,11 @@ class Runner:
         return f"{self.usage(paths)} {self.reporting}".strip()
 
 
+def in_directory(directory: str, command: str) -> str:
+    """A command that runs in a directory below the top. An empty command stays empty."""
+    return f"(cd {shlex.quote(directory)} && {command})" if directory and command else command
+
+
 def _go_packages(paths: Sequence[str]) -> str:
     return shlex.join(dict.fromkeys(posixpath.dirname(one) if one.endswith(".go") else f"{one}/..." for one in paths))
 

@@ -9,13 +9,12 @@ import fnmatch
 import json
 import posixpath
 import re
-import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from halo_forge.dependencies.installed.base import named
-from halo_forge.from_repo.commits.runners import RUNNERS, Runner
+from halo_forge.from_repo.commits.runners import RUNNERS, Runner, in_directory
 from halo_forge.project import Tree
 from halo_forge.types import JSONObject
 
@@ -142,17 +141,17 @@ def builds_for(directories: Sequence[str], tree: Tree) -> list[str]:
         # The tests at the top of a workspace are those of all its packages.
         for member in [package] if package.directory else packages.values():
             add_dependencies(member, {member.directory})
-    needed = [_in(one.directory, one.build_steps()) for one in ordered.values() if not one.is_built(tree)]
+    needed = [
+        in_directory(one.directory, " && ".join(one.build_steps()))
+        for one in ordered.values()
+        if not one.is_built(tree)
+    ]
     own = []
     for package in tested:
         before = (package.own_runner() or (None, []))[1]
-        own.append(_in(package.directory, before or ([] if package.is_built(tree) else package.build_steps())))
+        steps = before or ([] if package.is_built(tree) else package.build_steps())
+        own.append(in_directory(package.directory, " && ".join(steps)))
     return list(dict.fromkeys(" && ".join(filter(None, steps)) for steps in ([], needed, dict.fromkeys(needed + own))))
-
-
-def _in(directory: str, steps: Sequence[str]) -> str:
-    command = " && ".join(steps)
-    return f"(cd {shlex.quote(directory)} && {command})" if directory and steps else command
 
 
 def _runner_of(step: str) -> Runner | None:

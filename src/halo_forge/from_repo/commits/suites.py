@@ -19,7 +19,7 @@ from halo_forge.dependencies.installed.base import named
 from halo_forge.dependencies.installed.cmake import configured_build
 from halo_forge.errors import UserError
 from halo_forge.from_repo.commits import builds, scripts
-from halo_forge.from_repo.commits.runners import BUILD_DIRECTORY, PYTEST, RUNNERS, Runner
+from halo_forge.from_repo.commits.runners import BUILD_DIRECTORY, PYTEST, RUNNERS, Runner, in_directory
 from halo_forge.from_repo.request import SetRequest
 from halo_forge.languages import Language
 from halo_forge.project import Tree
@@ -56,8 +56,9 @@ class Suites:
     def __init__(self, request: SetRequest, newest: Tree) -> None:
         """Raises `UserError` if no runner is recognised, or if it cannot select the tests of ``--tests``."""
         self._selected = [posixpath.normpath(path) for path in request.tests]
-        self._configured = (configured_build(request.root) or (None, {}))[1]
         self.runner = _recognise(request, newest) if request.spec.test is None else _of_user(request.spec.test, newest)
+        configured = configured_build(request.root) if self.runner is _CTEST else None
+        self._configured = {} if configured is None else configured[1]
         are_crates = self.runner is _CARGO and all(f"{path}/Cargo.toml" in newest.files for path in self._selected)
         if self._selected and self.runner.selection is None and not are_crates:
             what = "only the directories of crates" if self.runner is _CARGO else f"no tests of {self.runner.name}"
@@ -114,7 +115,7 @@ class Suites:
                 of_changed.append(test[-1])
             elif own_tests:
                 of_changed.append((directory, runner.test(own_tests)))
-        joined = "; ".join(_in(directory, command) for directory, command in usage)
+        joined = "; ".join(in_directory(directory, command) for directory, command in usage)
         return [
             Commands(
                 tuple(suites),
@@ -198,15 +199,11 @@ def _relative(paths: Iterable[str], directory: str) -> list[str]:
     return [f"./{posixpath.relpath(path, directory or '.')}" for path in paths if _is_in(path, directory)]
 
 
-def _in(directory: str, command: str) -> str:
-    return f"(cd {shlex.quote(directory)} && {command})" if directory else command
-
-
 def _reporting(commands: Sequence[tuple[str, str]], roots: Sequence[str]) -> str:
     """One command for several suites, each of which is given as its directory and its command."""
     path = ":".join(f'"$PWD"/{shlex.quote(root)}' for root in roots)
     start = f"export PYTHONPATH={path}; " if roots else ""
     if len(commands) == 1:
-        return start + _in(*commands[0])
-    each = (f'(REPORT="$REPORT/{number}"; {_in(*command)})' for number, command in enumerate(commands))
+        return start + in_directory(*commands[0])
+    each = (f'(REPORT="$REPORT/{number}"; {in_directory(*command)})' for number, command in enumerate(commands))
     return f'{start}mkdir "$REPORT"; {"; ".join(each)}'

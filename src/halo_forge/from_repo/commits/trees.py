@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 
 from halo_forge.errors import UserError, quote_path
@@ -25,7 +26,7 @@ _TOO_LARGE = f"has more than {MAX_FILE_MB} MB, so no task has it"
 _LIMITS = f"more than {MAX_FILES} files or {MAX_MB} MB"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class CommitFiles:
     """The files of a commit.
 
@@ -38,7 +39,7 @@ class CommitFiles:
     submodules: tuple[str, ...] = ()
     lacking: dict[str, str] = field(default_factory=dict)
 
-    @property
+    @cached_property
     def own(self) -> Tree:
         """The tree without its submodules."""
         foreign = tuple(f"{directory}/" for directory in self.submodules)
