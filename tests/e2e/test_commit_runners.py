@@ -63,6 +63,17 @@ def test_a_merged_branch_is_one_task_and_an_earlier_since_adds_to_the_set(halo: 
     assert (list(grown), grown[merge]) == ([merge, first], stored)
 
 
+def test_a_test_that_a_crash_loses_in_one_repetition_is_flaky(halo: CommandLine) -> None:
+    repository = halo.directory / "project"
+    crashing = 'echo >>runs; if [ "$(wc -l <runs)" = 3 ]; then exit 1; fi; echo "ok - last"\n'
+    commit(repository, "Start", {"numbers.sh": "zero=zero\n", "tests/check.sh": _TAP % "zero" + crashing})
+    files = {"numbers.sh": "zero=zero\none=one\n", "tests/check.sh": _TAP % "zero one" + crashing}
+    name = commit(repository, "Define one as its own name", files)
+    commit(repository, "Stop crashing", {"tests/check.sh": _TAP % "zero one"})
+    stored = lines_of(only_task(halo, *_RUN) / "problems.jsonl")[name]["repo_commit"]
+    assert (stored["tests_to_fix"], stored["dropped_tests"]["flaky"]) == (["one"], ["last"])
+
+
 def test_visible_tests_need_no_message_and_are_not_compared_with_hidden_ones(halo: CommandLine) -> None:
     repository = halo.directory / "project"
     define(repository, "Start", "zero")

@@ -51,6 +51,13 @@ def test_a_description_counts_unless_it_quotes_the_change(
     assert (found.reason if isinstance(found, LeftOut) else found, waiting) == (wanted, [])
 
 
+def test_a_change_that_is_too_long_to_describe_is_known_before_its_tests_run() -> None:
+    def change_with(lines: int) -> Change:
+        return Change.of(Tree(), Tree({"test_a.py": b"assert total_of_all([]) == 0\n" * lines}), ["test_a.py"], Roles())
+
+    assert [describing.can_be_described(change_with(lines), "wip") for lines in (100, 2000)] == [True, False]
+
+
 def test_the_user_is_told_where_the_code_goes() -> None:
     assert describing.destination(find_model("https://example.org/v1#m")).endswith("sent to https://example.org/v1")
     assert "on this machine" in describing.destination(find_model("smollm2-135m"))

@@ -40,7 +40,7 @@ _QUOTES = "Your text quotes this line of the change: {line}\nWrite it again, and
 _ANSWER = re.compile(r"<(task|reject)>((?:(?!<\1>).)*?)</\1>", re.S)
 _SETTINGS = SamplingSettings(max_tokens=8192, needs_chat="--describe")  # with room for thinking
 _LONGEST_PROMPT = 60_000  # characters
-_MOST_NAMED = 40  # tests
+_MOST_NAMED, _LONGEST_NAME = 40, 150  # of the failing tests
 _CONTEXT_LINES = 8
 _SHORTEST_QUOTE = 24  # characters without white space; a shorter line may occur by chance
 _NO_CODE = re.compile(r"""\s*(?:[#*"'`]|/[/*])|[\w\s,.;:'`-]*$""")  # a comment, a text or prose
@@ -68,10 +68,7 @@ class Describer:
         Raises:
             ModelError: the model or its server failed, which says nothing about the task.
         """
-        question = describing_prompt(change, message, failing)
-        if len(question) > _LONGEST_PROMPT:
-            return LeftOut(id=name, reason=Reason.TOO_LARGE, detail="the change and its tests are too long to describe")
-        messages = [Message("user", encodable(question))]
+        messages = [Message("user", encodable(describing_prompt(change, message, failing)))]
         for _ in range(2):
             reply = self._ask(name, messages)
             if reply.finish_reason is FinishReason.CONTEXT or Anomaly.PROMPT_CUT in (reply.anomalies or ()):
@@ -105,6 +102,11 @@ def destination(source: ModelSource) -> str:
     return f"the change and the tests of each task are sent to {', '.join(address.base for address in addresses)}"
 
 
+def can_be_described(change: Change, message: str) -> bool:
+    """Whether the question about a change is short enough, whichever tests fail."""
+    return len(describing_prompt(change, message, ())) <= _LONGEST_PROMPT - _MOST_NAMED * _LONGEST_NAME
+
+
 def describing_prompt(change: Change, message: str, failing: Sequence[str]) -> str:
     """The question about a change. The tests `failing` fail without it."""
     more = [f"and {len(failing) - _MOST_NAMED} more"] if len(failing) > _MOST_NAMED else []
@@ -112,7 +114,7 @@ def describing_prompt(change: Change, message: str, failing: Sequence[str]) -> s
         "message": message,
         "change": _diff(change.source),
         "tests": _diff(change.tests),
-        "failing_tests": "\n".join([*failing[:_MOST_NAMED], *more]),
+        "failing_tests": "\n".join([*(name[:_LONGEST_NAME] for name in failing[:_MOST_NAMED]), *more]),
     }
     return "\n\n".join([*(f"<{tag}>\n{text}\n</{tag}>" for tag, text in parts.items()), _INSTRUCTIONS])
 

@@ -10,7 +10,7 @@ from halo_forge.answers.extract import Refusal
 from halo_forge.errors import quote
 from halo_forge.from_repo.commits import messages
 from halo_forge.from_repo.commits.change import Change, Edit, is_documentation, language_of, text_of
-from halo_forge.from_repo.commits.describing import Describer
+from halo_forge.from_repo.commits.describing import Describer, can_be_described
 from halo_forge.from_repo.commits.knowledge import knowledge_of, with_visible_tests
 from halo_forge.from_repo.commits.log import Entry, Log
 from halo_forge.from_repo.commits.newest import Newest
@@ -95,6 +95,8 @@ class TaskMaker:
 
         of_branch = list(map(self.log.message, self.log.branches.get(entry.hash, ())))
         message = messages.told_about(self.log.message(entry), of_branch, change.before, change.after)
+        if self.describer is not None and not can_be_described(change, message):
+            return left_out(Reason.TOO_LARGE, "the change and its tests are too long to describe")
         needs_message = self.describer is None and not self._shows_tests
         if needs_message and messages.says_too_little(message):
             return left_out(Reason.SHORT_MESSAGE)

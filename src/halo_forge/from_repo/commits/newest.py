@@ -49,7 +49,7 @@ class Newest:
     Attributes:
         commands: the way in which most of them passed.
         passing, failing: the names of the tests in the first run.
-        flaky: those of `passing` that failed when they were repeated.
+        flaky: those of `passing` that failed, or were lost in a crash, when they were repeated.
     """
 
     commands: Commands
@@ -91,6 +91,9 @@ def try_newest(projects: Projects, files: CommitFiles, listener: Listener, *, re
         listener(Note(f"note: {line}"))
     expected = expected_from((), trial.first.tests)
     failed_again = frozenset[str]().union(*(with_status(Status.FAILED, expected, again) for again in trial.repeats))
+    # A test that every repetition lacks has the time in its name.
+    lost = [with_status(Status.MISSING, expected, again) for again in trial.repeats] or [frozenset()]
+    failed_again |= frozenset[str]().union(*lost) - frozenset.intersection(*lost)
     failing = trial.names(Status.FAILED)
     return Newest(commands, passing, failing, (passing - failing) & failed_again)
 

@@ -113,18 +113,22 @@ class Screening:
 
     def _flaky(self, before: Trial, tests: Tests) -> frozenset[str]:
         """The tests whose result varies. If the repetitions have missed some that matter, all tests are repeated."""
-        after_runs, before_runs = list(self._after.repeats), list(before.repeats)
-        if not tests.to_fix - self._newest.passing <= self._ran_in(after_runs):
-            after_runs += [self._verifier.run_reference(self.problem) for _ in range(REPEATS)]
-        if not tests.to_fix & self._failed_before <= self._ran_in(before_runs):
-            before_runs += [self._run_untouched(self.problem) for _ in range(_REPEATS_BEFORE)]
-        # A test that no repetition has, and no other run either, has a random name.
-        flaky = tests.to_fix - self._newest.passing - self._ran_in(after_runs)
-        for run in after_runs:
+        flaky = self._in_only_some(self._after.repeats) | (self._in_only_some(before.repeats) & tests.to_keep)
+        for run in self._after.repeats:
             flaky |= self._with(Status.FAILED, run) | self._with(Status.SKIPPED, run)
-        for run in before_runs:
+        for run in before.repeats:
             flaky |= (tests.to_fix & self._passed(run)) | (tests.to_keep & self._with(Status.FAILED, run))
+        if not tests.to_fix - self._newest.passing <= self._ran_in(self._after.repeats):
+            for _ in range(REPEATS):
+                flaky |= self._passing - self._passed(self._verifier.run_reference(self.problem))
+        if not tests.to_fix & self._failed_before <= self._ran_in(before.repeats):
+            for _ in range(_REPEATS_BEFORE):
+                flaky |= tests.to_keep ^ self._passed(self._run_untouched(self.problem))
         return flaky
+
+    def _in_only_some(self, runs: Sequence[TestRun]) -> frozenset[str]:
+        """The tests that one repetition has and another lacks, for example because it crashed or hung."""
+        return frozenset[str]().union(*(self._ran_in([run]) for run in runs)) - self._ran_in(runs)
 
     def _why_no_test_fails(self) -> LeftOut:
         changed = [edit.path for edit in self._change.source]
@@ -171,8 +175,9 @@ class Screening:
 
     def _ran_in(self, runs: Sequence[TestRun]) -> frozenset[str]:
         """The tests that each of these runs has; none if there is no run."""
-        missing = (self._with(Status.MISSING, run) for run in runs)
-        return self._passing.difference(*missing) if runs else frozenset()
+        if not runs or any(run.execution.killed_by is not None for run in runs):
+            return frozenset()
+        return self._passing.difference(*(self._with(Status.MISSING, run) for run in runs))
 
     def _passed(self, run: TestRun) -> frozenset[str]:
         return self._passing & self._with(Status.PASSED, run)
