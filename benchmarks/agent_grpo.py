@@ -17,12 +17,12 @@ from machine import measured_on
 import halo_forge as hf
 from support.tiny_agent import PROBLEMS, taught_model, trained_rewards
 
-SHOWN_STEPS = 3
+SHOWN_STEPS = 5
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--steps", type=int, default=12)
+    parser.add_argument("--steps", type=int, default=20)
     parser.add_argument("--seeds", type=int, default=3)
     options = parser.parse_args()
     print(measured_on(), end="\n\n")

@@ -68,7 +68,7 @@ def _chat(environment: hf.Environment, problem_id: str, command: str) -> list[di
 def trained_rewards(
     environment: hf.Environment, model: Any, tokenizer: Any, *, seed: int, steps: int, shuffles: bool = False
 ) -> list[float]:
-    """Train a copy of the model, and return the mean reward of each step's 16 episodes.
+    """Train the output layer of a copy of the model, and return the mean reward of each step's 16 episodes.
 
     With `shuffles`, the rewards of a step go to its episodes in a random order, which keeps their mean.
     """
@@ -78,14 +78,18 @@ def trained_rewards(
             rewards = super()._calculate_rewards(*arguments)
             return rewards[torch.randperm(len(rewards))] if shuffles else rewards
 
+    # The inner layers have learnt eight texts by heart. A step that is large enough to teach anything ruins them.
+    model = copy.deepcopy(model)
+    model.model.requires_grad_(False)
     with tempfile.TemporaryDirectory() as directory:
         settings = GRPOConfig(
             directory, seed=seed, max_steps=steps, per_device_train_batch_size=16, num_generations=8,
-            max_completion_length=96, learning_rate=3e-4, lr_scheduler_type="constant", logging_steps=1, bf16=False,
-            gradient_checkpointing=False, save_strategy="no", report_to="none", disable_tqdm=True, use_cpu=True,
+            max_completion_length=96, optim="sgd", learning_rate=2.0, lr_scheduler_type="constant", logging_steps=1,
+            bf16=False, gradient_checkpointing=False, save_strategy="no", report_to="none", disable_tqdm=True,
+            use_cpu=True,
         )  # fmt: skip
         trainer = Trainer(
-            copy.deepcopy(model),
+            model,
             args=settings,
             processing_class=tokenizer,
             train_dataset=Dataset.from_list(environment.rows()),

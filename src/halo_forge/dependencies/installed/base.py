@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from contextlib import suppress
@@ -96,6 +97,11 @@ def texts(tree: Tree, paths: Iterable[str]) -> dict[str, str]:
 def matching(directories: Iterable[Path], patterns: Sequence[str]) -> list[Path]:
     """The paths below these directories that fit one of the glob patterns."""
     return [found for directory in directories for pattern in patterns for found in directory.glob(pattern)]
+
+
+def version_numbers(version: str) -> list[int]:
+    """The numbers with which a version starts; none for a placeholder."""
+    return list(map(int, re.findall(r"\d+", re.split(r"[^\d.]", version)[0])))
 
 
 def prefixes(tool: str) -> list[Path]:

@@ -11,7 +11,14 @@ from pathlib import Path
 from xml.etree import ElementTree
 from xml.sax.saxutils import escape
 
-from halo_forge.dependencies.installed.base import Ecosystem, Packages, declared_names, matching, prefixes
+from halo_forge.dependencies.installed.base import (
+    Ecosystem,
+    Packages,
+    declared_names,
+    matching,
+    prefixes,
+    version_numbers,
+)
 from halo_forge.project import Tree
 
 _OF_DEBIAN = Path("/etc/maven")
@@ -58,13 +65,8 @@ def _copies(name: str, repositories: Sequence[Path]) -> Iterator[Path]:
     if (found := _COORDINATES.fullmatch(name)) is not None:
         group, artifact, version = found.groups()
         for jar in matching(repositories, [f"{group.replace('.', '/')}/{artifact}/*/*.?ar"]):
-            if _numbers(jar.parent.name) >= _numbers(version):
+            if version_numbers(jar.parent.name) >= version_numbers(version):
                 yield jar
-
-
-def _numbers(version: str) -> list[int]:
-    """The numbers with which a version starts; none for a placeholder."""
-    return list(map(int, re.findall(r"\d+", re.split(r"[^\d.]", version)[0])))
 
 
 def _offline_settings(repositories: Sequence[Path]) -> str:

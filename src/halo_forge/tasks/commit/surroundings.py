@@ -16,6 +16,7 @@ from pathlib import Path
 from halo_forge.dependencies import installed
 from halo_forge.dependencies.installed.base import Packages
 from halo_forge.dependencies.installed.python import installed_files
+from halo_forge.dependencies.installed.releases import without_older_releases
 from halo_forge.dependencies.store import Dependency
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.project import Commit, Dependencies, Project, Tree
@@ -71,7 +72,7 @@ class CommitSurroundings:
         packages = [self._packages(name, origin, project.tree) for name in commit.ecosystems]
         shown = [*all_tools().directories, *(one.directory for one in dependencies)]
         shown += [directory for one in packages for directory in one.read_only]
-        secret = [path for one in packages for path in one.secret]
+        secret = without_older_releases((path for one in packages for path in one.secret), project)
         if origin.folders:
             # Without a build, a change to Python files is tested with the installed extension, which lacks it.
             compiles = project.build is not None or any(map(_MAY_BE_COMPILED.search, project.reference))
