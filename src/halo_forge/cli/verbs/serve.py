@@ -19,7 +19,7 @@ It speaks SandboxFusion's /run_code, for verl and others, and has /judge, /get_r
 Examples:
   halo-forge serve
   halo-forge serve --port 8080 --workers 16 --python ENV
-  halo-forge serve --prompts mine
+  halo-forge serve --prompts ./tasks
 
 Exit status: 2 a mistake in the command, 130 stopped.
 """

@@ -203,7 +203,7 @@ Examples:
   halo-forge benchmark full --model org/model -p humaneval --cycles 3
   halo-forge benchmark full --model smollm2-135m --prompts composed \\
       --teacher HuggingFaceTB/SmolLM2-360M-Instruct
-  halo-forge benchmark full --model org/model --prompts mine --agent \\
+  halo-forge benchmark full --model org/model --prompts ./tasks --agent \\
       --teacher http://localhost:8000/v1
 
 Run the same command again to resume a run that was stopped or killed.
