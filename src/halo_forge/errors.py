@@ -33,9 +33,11 @@ from __future__ import annotations
 
 import difflib
 import os
+import re
 import shlex
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from itertools import islice
 
 
@@ -129,6 +131,24 @@ class HostLost(JudgeError):
 
 class Cancelled(HaloForgeError):
     """The run was stopped on request. Finished work is kept."""
+
+
+_OPTION = re.compile(r"(?<![\w/-])--([a-z-]+)")
+
+
+def about_keywords(message: str, keywords: Mapping[str, str]) -> str:
+    """Reword a message for a caller in Python. `keywords` has the text for each option, such as ``top_p``'s."""
+    return _OPTION.sub(lambda found: keywords.get(found[1].replace("-", "_"), found[0]), message)
+
+
+@contextmanager
+def errors_about_keywords(keywords: Mapping[str, str]) -> Iterator[None]:
+    """Reword the errors of a block with `about_keywords`."""
+    try:
+        yield
+    except HaloForgeError as error:
+        error.args = (about_keywords(str(error), keywords),)
+        raise
 
 
 def last_line(output: bytes) -> str:

@@ -18,6 +18,8 @@ from halo_forge.work import StoredWork, Work
 
 PLACEHOLDER = "raise NotImplementedError  # write this body"
 """Stands in a project's file for the body of the function that a model has to write."""
+NO_CHANGE = "no editable file was changed"
+"""Why an answer that should change files has the outcome ``no_code``, wherever that is said."""
 
 _TEST_FILE = re.compile(
     r"(?:^|/)(?:tests?|e2e|testdata|fixtures|__(?:tests|snapshots|mocks|fixtures)__)/"

@@ -73,8 +73,8 @@ def test_not_distinguishable(halo: CommandLine) -> None:
     b = write_result(halo.directory / "b.json", better)
     out = compare(halo, a.name, b.name).out
     assert out.splitlines()[1].startswith("The data cannot tell which is better: b came out +4.0 pts above a at pass@1")
-    assert "paired p = 0.5. Not distinguishable. This run reliably detects gaps of 12.5 pts or more; " in out
-    assert "a true gap of 4.0 would need about 980 problems." in out
+    assert "paired p = 0.5. Not distinguishable. This run reliably detects gaps of 13.7 pts or more; " in out
+    assert "a true gap of 4.0 would need about 1100 problems." in out
 
 
 def test_results_that_were_just_made(halo: CommandLine) -> None:
@@ -105,7 +105,22 @@ def test_what_a_shell_finds(pair: CommandLine) -> None:
     assert len(every) == 5
     answer = compare(pair, *every)
     assert "tuned is better than base" in answer.out
-    assert answer.err == "note: results/compare.json is an earlier comparison, not a result; skipped\n"
+    assert answer.err.splitlines()[:-1] == [
+        "note: results/compare.json is an earlier comparison, not a result; skipped"
+    ]
+
+
+def test_it_says_which_baseline_it_chose_and_why(halo: CommandLine) -> None:
+    files = [f"r/cycle_{number}.json" for number in (10, 9)]  # as a shell sorts them
+    for file in files:
+        write_result(halo.directory / file, [(1, 1), (1, 0)])
+    assert compare(halo, *files).err == (
+        "note: the baseline is cycle_10 (r/cycle_10.json), because it was named first; --baseline chooses another\n"
+    )
+    for command in ("compare", "report"):
+        said = halo("benchmark", command, "r").err
+        assert "the baseline is cycle_9 (r/cycle_9.json), because its file is the first by name in the folder" in said
+    assert compare(halo, "r", "--baseline", "cycle_10").err == ""
 
 
 def test_five_checkpoints(halo: CommandLine) -> None:

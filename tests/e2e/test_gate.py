@@ -53,12 +53,12 @@ def test_a_reader_that_leaves_does_not_open_the_gate(halo: CommandLine) -> None:
         assert process.stdout is not None
         assert process.stderr is not None
         process.stdout.close()
-        assert process.stderr.read() == ""
+        assert [line[:22] for line in process.stderr] == ["note: the baseline is "]
     assert process.returncode == 1
 
 
 @pytest.mark.parametrize(("gained", "lost"), [(12, 8), (10, 21), (30, 5)])
-def test_a_gate_comes_first_and_changes_no_other_interval(halo: CommandLine, gained: int, lost: int) -> None:
+def test_a_gate_is_the_only_finding_and_changes_no_other_interval(halo: CommandLine, gained: int, lost: int) -> None:
     for name, solved in (("old", range(gained, 130)), ("new", [*range(gained), *range(gained + lost, 130)])):
         lines = ({"task_id": f"t/{i}", "completion": "", "passed": i in solved} for i in range(164))
         halo.write(f"{name}_results.jsonl", *lines)
@@ -68,10 +68,11 @@ def test_a_gate_comes_first_and_changes_no_other_interval(halo: CommandLine, gai
     low, high = found["pairs"][0]["interval"]
     without_gate = halo(*command, "--output", "plain.json").out
     assert found["pairs"] == halo.json("plain.json")["pairs"]
-    assert without_gate.strip() in screen
+    assert screen.count(" pts at ") == 1
+    assert "95% CI" not in screen
     gate_low, gate_high = found["gate"]["models"][0]["interval"]
-    assert f"the gate's own interval is {100 * gate_low:+.1f} to {100 * gate_high:+.1f}" in screen
+    assert f"the gate's interval is {100 * gate_low:+.1f} to {100 * gate_high:+.1f}" in screen
     assert screen.split()[0] == f"{found['gate']['outcome'].upper()}:"
-    assert f"95% CI [{100 * low:+.1f}, {100 * high:+.1f}]" in screen
-    assert f"{100 * low:+.1f} to {100 * high:+.1f}" in screen
-    assert ("so the p-value decides" in without_gate) == (lost == 21)
+    assert f"95% CI [{100 * low:+.1f}, {100 * high:+.1f}]" in without_gate
+    assert f"{100 * low:+.1f} to {100 * high:+.1f}" in without_gate
+    assert (low > 0 or high < 0) == found["pairs"][0]["distinguishable"] == (gained == 30)

@@ -34,7 +34,7 @@ def test_brackets_are_shown_and_results_of_any_name_are_read(halo: CommandLine) 
     for words in (["out"], [*names, "out/qwen2.5.run.json"]):
         answer = halo("benchmark", "compare", *words, "--format", "json", "--html", "page.html")
         assert sorted(model["file"] for model in json.loads(answer.out)["models"]) == sorted(names)
-        assert "note" not in answer.err
+        assert answer.err.count("note: ") == answer.err.count("note: the baseline is ") == 1
     assert "No samples" not in (halo.directory / "page.html").read_text()
 
 
@@ -53,4 +53,4 @@ def test_results_that_were_left_out_are_named(halo: CommandLine) -> None:
     answer = halo("benchmark", "compare", "results/a.json", "results/b.json")
     assert answer.status == 0
     assert "left out, in the folders below: 1 in results/raft, 7 in results/full/deep" in answer.err
-    assert halo("benchmark", "compare", "results").err == ""
+    assert "left out" not in halo("benchmark", "compare", "results").err

@@ -136,6 +136,12 @@ def test_doctor_ends_with_what_to_install(halo: CommandLine) -> None:
     assert advice > answer.out.index("For more languages and engines:")
 
 
+def test_doctor_promises_no_first_run_without_its_engine(halo: CommandLine) -> None:
+    (halo.directory / "xllamacpp.py").write_text("raise ImportError('broken')")
+    answer = halo("doctor", env={"PATH": "/nowhere", "PYTHONPATH": str(halo.directory)})
+    assert "\nA first run needs: engine llamacpp.\n" in answer.out
+
+
 def test_doctor_where_no_sandbox_works(halo: CommandLine) -> None:
     answer = halo("doctor", env={"HALO_FORGE_BWRAP": "/nowhere/bwrap"})
     assert answer.status == 1

@@ -10,7 +10,8 @@ import numpy as np
 import pytest
 from scipy.stats import permutation_test, ttest_rel
 
-from halo_forge.comparison.statistics import Counts, difference, holm, interval, problems_needed, sign_flip
+from halo_forge.comparison.power import Power, fewest_differing, power
+from halo_forge.comparison.statistics import Counts, difference, holm, interval, sign_flip
 from halo_forge.comparison.types import Method
 from halo_forge.metrics import g_pass_at_k, mean_of, mean_pass_at_k, pass_at_k, pass_hat_k
 from support.comparing import discordant
@@ -66,13 +67,11 @@ def test_equal_results() -> None:
     bound = 1 - 0.05 ** (1 / 3)
     assert (found.value, found.p_value) == (0.0, 1.0)
     assert (found.low, found.high) == (pytest.approx(-bound), pytest.approx(bound))
-    assert (found.smallest_gap, found.problems_needed) == (None, None)
 
 
 def test_one_problem_has_no_interval() -> None:
     found = difference([(4, 4)], [(4, 0)], 1)
     assert (found.value, found.low, found.high, found.p_value) == (1.0, None, None, 1.0)
-    assert (found.smallest_gap, found.problems_needed) == (None, None)
 
 
 @pytest.mark.parametrize("problems", [2, 4, 20, 164])
@@ -93,15 +92,26 @@ def test_the_interval_where_all_differ_alike() -> None:
     assert low < 0.25 < high
 
 
-def test_planning() -> None:
-    assert problems_needed(0.109, 0.031) == 890
-    assert problems_needed(0.109, -0.031) == 890
-    assert problems_needed(0.109, 0.0) is None
-    a, b = discordant(30, 10, 124)
-    variance = float(np.var([1] * 30 + [-1] * 10 + [0] * 124, ddof=1))
-    found = difference(a, b, 1)
-    assert found.smallest_gap == pytest.approx(2.80 * math.sqrt(variance / 164), rel=1e-12)
-    assert found.problems_needed == math.ceil(2.80**2 * variance / (20 / 164) ** 2)
+def test_with_many_problems_planning_is_the_textbooks() -> None:
+    gaps = [1.0] * 5010 + [-1.0] * 4990 + [0.0] * 90_000
+    variance, found = float(np.var(gaps, ddof=1)), power(gaps, 0.05, is_detected=False)
+    assert found.smallest_gap == pytest.approx(2.80 * math.sqrt(variance / len(gaps)), rel=0.01)
+    assert found.problems_needed == pytest.approx(2.80**2 * variance / 0.0002**2, rel=0.01)
+
+
+@pytest.mark.parametrize("gaps", [[1.0], [0.0] * 20, [0.25] * 20])
+def test_without_a_variance_nothing_is_planned(gaps: list[float]) -> None:
+    assert power(gaps, 0.05, is_detected=False) == Power(None, None)
+
+
+def test_no_number_of_problems_detects_a_gap_of_0() -> None:
+    assert power([1.0, -1.0] * 20, 0.05, is_detected=False).problems_needed is None
+
+
+@pytest.mark.parametrize(("alpha", "fewest"), [(0.05, 6), (0.05 / 3, 7), (0.05 / 10, 9)])
+def test_the_fewest_problems_that_can_give_a_verdict(alpha: float, fewest: int) -> None:
+    assert fewest_differing(alpha) == fewest
+    assert sign_flip(*discordant(fewest, 0, 5), 1)[0] <= alpha < sign_flip(*discordant(fewest - 1, 0, 5), 1)[0]
 
 
 def test_too_large_for_exactness_is_resampled_as_scipy_does() -> None:

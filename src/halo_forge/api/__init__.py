@@ -6,7 +6,6 @@ Each function makes a spec of its arguments and executes it in a child process, 
 from __future__ import annotations
 
 import os
-import re
 import secrets
 import threading
 from collections.abc import Iterator, Mapping, Sequence
@@ -27,7 +26,7 @@ from halo_forge.api.signatures import (
     like_score,
     like_sft,
 )
-from halo_forge.errors import HaloForgeError, UserError
+from halo_forge.errors import HaloForgeError, UserError, about_keywords
 from halo_forge.events import Event, Finished, Listener, Note
 from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.exporting.spec import DataExport, ExportSettings, ExportSpec
@@ -301,7 +300,7 @@ def _listening(again: str = _SAME_CALL) -> Iterator[Listener]:
         def listen(event: Event) -> None:
             match event:
                 case Note(text, alarming):
-                    display(Note(_about_keywords(text).replace("run the same command", again), alarming))
+                    display(Note(about_keywords(text, _KEYWORDS).replace("run the same command", again), alarming))
                 case Finished(result):  # show the caveats now, because the caller may only print the score
                     for line in lines_of(caveats_of(result)):
                         listen(Note(str(line), alarming=line.severity is Severity.FAULT))
@@ -317,23 +316,11 @@ def _errors_about_keywords() -> Iterator[None]:
     try:
         yield
     except HaloForgeError as error:
-        error.args = (_about_keywords(str(error)).replace("run the same command", _SAME_CALL),)
+        error.args = (about_keywords(str(error), _KEYWORDS).replace("run the same command", _SAME_CALL),)
         raise
 
 
 _FIELDS = RunSpec.model_fields | FullSpec.model_fields | SftSpec.model_fields | FromRepoSpec.model_fields
 _FIELDS |= ExportSpec.model_fields
-_OPTION = re.compile(r"(?<![\w/-])--([a-z-]+)")
-
-
-def _about_keywords(message: str) -> str:
-    """Replace a message's options by Python keywords: ``--top-p`` by ``top_p``, ``--fresh`` by ``fresh=True``."""
-
-    def keyword(found: re.Match[str]) -> str:
-        name = found[1].replace("-", "_")
-        field = _FIELDS.get(name)
-        if name == "force" or (field is not None and field.default is False):
-            return f"{name}=True"
-        return name if field is not None or name in ("baseline", "require", "margin", "max_samples") else found[0]
-
-    return _OPTION.sub(keyword, message)
+_KEYWORDS = {name: f"{name}=True" if field.default is False else name for name, field in _FIELDS.items()}
+_KEYWORDS |= {"force": "force=True"} | {name: name for name in ("baseline", "require", "margin", "max_samples")}

@@ -42,7 +42,19 @@ _FIRST_COMMANDS = ("benchmark",)
 _LAST_COMMANDS = ("serve", "cache")
 
 
-class _MainCommands(TyperGroup):
+class _Commands(TyperGroup):
+    """A group that says where a command is if it is in another group, as ``run`` is in ``benchmark``."""
+
+    def resolve_command(self, ctx: Any, args: list[str]) -> Any:
+        name, root = args[0], ctx.find_root().command
+        if name not in self.commands and not ctx.resilient_parsing:  # which is set while a shell completes
+            groups = {"halo-forge": root} | {f"halo-forge {word}": one for word, one in root.commands.items()}
+            if found := [f"{path} {name}" for path, group in groups.items() if name in getattr(group, "commands", ())]:
+                raise UserError(f"there is no command '{name}' here; did you mean: {', or '.join(found)}")
+        return super().resolve_command(ctx, args)
+
+
+class _MainCommands(_Commands):
     """Lists the commands in the order in which people need them. Typer would list the groups last."""
 
     def list_commands(self, ctx: Any) -> list[str]:
@@ -90,12 +102,12 @@ add_command(tools.data, "export", export.DATA_HELP, export.DataExportOptions, "e
 add_command(tools.models, "export", export.MODEL_HELP, export.ModelExportOptions, "export_model:run_export")
 add_command(tools.verifiers, "list", tools.VERIFIERS_HELP, Options, "tools:list_verifiers")
 
-app.add_typer(benchmarks, name="benchmark")
-app.add_typer(sft, name="sft")
-app.add_typer(raft, name="raft")
-app.add_typer(tools.data, name="data")
-app.add_typer(tools.models, name="models")
-app.add_typer(tools.verifiers, name="verifiers")
+app.add_typer(benchmarks, name="benchmark", cls=_Commands)
+app.add_typer(sft, name="sft", cls=_Commands)
+app.add_typer(raft, name="raft", cls=_Commands)
+app.add_typer(tools.data, name="data", cls=_Commands)
+app.add_typer(tools.models, name="models", cls=_Commands)
+app.add_typer(tools.verifiers, name="verifiers", cls=_Commands)
 add_command(app, "view", view.HELP, view.ViewOptions, "viewing:run_view", needs_linux=False)
 add_command(app, "serve", serve.HELP, serve.ServeOptions, "serving:run_server")
 add_command(app, "cache", tools.CACHE_HELP, tools.CacheOptions, "cache:run_cache")

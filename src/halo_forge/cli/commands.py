@@ -18,6 +18,7 @@ from typer.core import TyperCommand
 from halo_forge.errors import require_linux
 
 _COMMON = "Common options"
+_IS_BRIEF = "halo_forge.is_brief_help"
 _DEFAULT_IN_PARENTHESES = re.compile(r"\[default: \((.*)\)\]$")
 
 
@@ -27,7 +28,7 @@ class Options:
 
     Attributes:
         HEADING: a group's title in the help.
-        COMMON: the options that the command's help shows first.
+        COMMON: the options that ``--help`` shows first. ``-h`` shows only these, if there are any.
         LEFT_OUT: the options of its groups that the command does not take, each with the reason.
     """
 
@@ -60,6 +61,10 @@ def add_command(
         raise typer.Exit(run(options(**values)) or 0)
 
     class Command(TyperCommand):
+        def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+            ctx.meta[_IS_BRIEF] = bool(options.COMMON) and "--help" not in args  # click treats both names alike
+            return super().parse_args(ctx, args)
+
         def format_options(self, ctx: Any, formatter: Any) -> None:
             _format_options(options, self.get_params(ctx), ctx, formatter)
 
@@ -101,8 +106,11 @@ def _format_options(options: type[Options], parameters: list[Any], context: Any,
     tables = {"Arguments": arguments}
     for heading, names in _sections(options).items():
         tables[heading] = [records.pop(name) for name in names if name in records]
-    tables[_COMMON if options.COMMON else options.HEADING] += records.values()  # --help
+    if options.COMMON:
+        tables[_COMMON] += [("-h", "Show the common options."), ("--help", "Show all options.")]
+    else:
+        tables[options.HEADING] += records.values()  # -h, --help
     for heading, rows in tables.items():
-        if rows:
+        if rows and (heading in ("Arguments", _COMMON) or not context.meta.get(_IS_BRIEF)):
             with formatter.section(heading):
                 formatter.write_dl(rows, col_max=24)

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from halo_forge.cli.printing import as_text, print_comparison
+from halo_forge.cli.printing import as_text, note_baseline, print_comparison
 from halo_forge.cli.reporting import files_of, write_reports
 from halo_forge.cli.terminal import note
 from halo_forge.cli.verbs.benchmark import CompareOptions
@@ -37,6 +37,8 @@ def compare_results(options: CompareOptions) -> int:
     comparison = tabulate(
         results, baseline=options.baseline, ks=ks, metrics=metrics, force=options.force, rule=rule, tries=options.tries
     )
+    if options.baseline is None:
+        note_baseline(comparison, options.results)
     if output is not None:
         write_file(output, as_text(comparison, "json").encode())
     try:

@@ -21,7 +21,9 @@ def main() -> None:
         signal.signal(number, _stop)
     _open_standard_streams()
     from halo_forge.cli.app import run  # takes most of the first tenth of a second
+    from halo_forge.cli.encoding import print_any_character
 
+    print_any_character()
     sys.exit(run())
 
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 from collections.abc import Sequence
 
 from halo_forge._util.privacy import without_home
-from halo_forge.cli.terminal import err, note, out, program
+from halo_forge.cli.terminal import err, note, out, print_document, program
 from halo_forge.comparison import Comparison, Leaderboard
+from halo_forge.errors import quote_path
 from halo_forge.report import comparison_formats, comparison_terminal, leaderboard_formats, leaderboard_terminal
 from halo_forge.report.caveat_text import named_lines
 from halo_forge.report.comparison_terminal import gate_texts
@@ -46,6 +48,23 @@ def print_problem(results: Sequence[Result], problem_id: str, *, is_full: bool) 
             out().print(line, soft_wrap=True)
 
 
+def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str]) -> None:
+    """Say which result became the baseline without ``--baseline``, and why.
+
+    A folder is sorted by halo-forge and a pattern by the shell, so the same files can give different baselines.
+    """
+    parts = compared.benchmarks.values() if isinstance(compared, Leaderboard) else [compared]
+    results = [row.result for part in parts for row in part.rows]
+    if len({result.name for result in results}) < 2:
+        return
+    first = next(result for result in results if result.name == compared.baseline)
+    why = "it was named first"
+    if os.path.isdir(sources[0]) and first.path != sources[0]:
+        is_of_decision = first.setting("looks", "role") == "baseline"
+        why = "it was that of benchmark decide" if is_of_decision else "its file is the first by name in the folder"
+    note(f"note: the baseline is {first.name} ({quote_path(first.path)}), because {why}; --baseline chooses another")
+
+
 def as_text(comparison: Comparison | Leaderboard, output_format: str) -> str:
     formats = leaderboard_formats if isinstance(comparison, Leaderboard) else comparison_formats
     written = getattr(formats, f"to_{output_format}")(comparison)
@@ -66,8 +85,7 @@ def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -
         console.print(shown, soft_wrap=not console.is_terminal, crop=False)
         console.print()
         return
-    console.file.write(as_text(comparison, output_format))
-    console.file.flush()
+    print_document(as_text(comparison, output_format))
     if not console.is_terminal:  # the output went to a file, so the log would not say why the job failed
         for outcome in gate_texts(comparison):
             err().print(outcome, soft_wrap=True)

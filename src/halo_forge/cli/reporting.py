@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from functools import cache, partial
 from pathlib import Path
 
-from halo_forge.cli.printing import print_comparison, print_problem, print_result
+from halo_forge.cli.printing import note_baseline, print_comparison, print_problem, print_result
 from halo_forge.cli.terminal import note, out
 from halo_forge.cli.verbs.benchmark import OutputFormat, ReportOptions
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
@@ -60,6 +60,8 @@ def report_results(options: ReportOptions) -> None:
     elif output_format is OutputFormat.TABLE and _is_one_run(results) and ks is None and options.baseline is None:
         print_result(results[0], overview)
     elif output_format is not None:
+        if options.baseline is None:
+            note_baseline(compared(), options.results)
         print_comparison(compared(), output_format)
     if options.atif is not None:
         write_trajectories(results, Path(options.atif))

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from ipaddress import ip_address
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, ClassVar
 
 from halo_forge.cli import STOPPED
 from halo_forge.cli.commands import given
@@ -28,6 +28,12 @@ _BACKLOG = 2048
 _SESSIONS, _SESSION_TIMEOUT_S = 256, 1800.0
 _OF_SESSIONS = ("sessions", "session_timeout", "max_steps", "agent_config", "allow_in_process")
 _END_TIMEOUT_S = 1  # for open requests, once the server is told to stop
+
+
+class _CommandLineEnvironment(Environment):
+    """An environment whose errors name options, because its settings come from the command line."""
+
+    _KEYWORDS: ClassVar = {}
 
 
 class _ServerJudge(Judge):
@@ -91,7 +97,7 @@ def _open_sessions(options: ServeOptions) -> Iterator[Sessions | None]:
     if not 1 <= idle_s < math.inf:
         raise UserError(f"--session-timeout {idle_s:g}: give 1 or more seconds")
     settings = given(options, SETTINGS)
-    with Environment(options.prompts, allow_in_process=options.allow_in_process, **settings) as environment:
+    with _CommandLineEnvironment(options.prompts, allow_in_process=options.allow_in_process, **settings) as environment:
         if not environment.tools:
             raise UserError(f"--agent-config {options.agent_config} has no tool calls, which NeMo Gym's agents need")
         if (room := environment.max_episodes) is not None and room < most:

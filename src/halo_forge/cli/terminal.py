@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import io
 import os
 import shlex
 import shutil
@@ -53,8 +54,19 @@ def print_json(document: JSONObject) -> Console:
     """Print a document for ``--json``. Returns the console for the rest of the output, which is standard error."""
     from halo_forge.store.lines import encode_document
 
-    out().file.write(encode_document(document).decode())
+    print_document(encode_document(document).decode())
     return err()
+
+
+def print_document(text: str) -> None:
+    """Print JSON, CSV, Markdown or LaTeX. A file or a pipe gets UTF-8 in any locale, as the files that we write do."""
+    file = out().file
+    if isinstance(file, io.TextIOWrapper) and not file.isatty():
+        file.flush()
+        file.buffer.write(text.encode(errors="backslashreplace"))
+    else:
+        file.write(text)
+    file.flush()
 
 
 _SHORT = {"--samples": "-n", "--output": "-o"}

@@ -33,6 +33,7 @@ from halo_forge.verifiers.registry import AUTO, CUSTOM, default_judges, verifier
 
 _VERSION = re.compile(r"\d+(?:\.\d+)+|\b\d+\b")
 _DOCTOR_WIDTH = len("engine transformers")
+_FIRST_RUN_NEEDS = ("python", "engine llamacpp")
 _ADVICE_END = " or choose another --verifier"  # the end of an error message that makes no sense here
 
 
@@ -151,8 +152,10 @@ def run_doctor(options: DoctorOptions) -> int:
         _print_gaps(gaps, why_not_strict)
     steps = [*advice, *(finding.fix for finding in findings if finding.fix is not None)]
     if steps:
-        title = "A run needs a sandbox." if advice else "A first run works. For more languages and engines:"
-        out().print(f"\n{title}")
+        title = "A first run works. For more languages and engines:"
+        if broken := [line.what for line in findings if line.what in _FIRST_RUN_NEEDS and not line.works]:
+            title = f"A first run needs: {', '.join(broken)}."
+        out().print("\nA run needs a sandbox." if advice else f"\n{title}")
     for step in dict.fromkeys(steps):
         out().print(f"  {step}", soft_wrap=True)
     out().print(f"\nTo start:\n{FIRST_RUN}", soft_wrap=True, end="")

@@ -10,7 +10,8 @@ from typing import TypeVar
 
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
-from halo_forge.comparison.statistics import difference, holm
+from halo_forge.comparison.power import differing, fewest_differing, power
+from halo_forge.comparison.statistics import difference, holm, widened
 from halo_forge.comparison.types import Category, Change, Comparison, Direction, Pair, Row, measure_name
 from halo_forge.errors import quote_path
 from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate, pass_at_k, rerun_standard_error
@@ -80,9 +81,8 @@ def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
         if a is None or b is None or pair.why_not is not None:
             candidates.append(Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not))
             continue
-        both = [(a[name], b[name]) for name in names]
-        gaps = [pass_at_k(x.n, x.c, comparison.k) - pass_at_k(y.n, y.c, comparison.k) for x, y in both]
-        samples = min(min(x.n, y.n) for x, y in both)
+        gaps = _gaps(results[pair.a], results[pair.b], names, comparison.k)
+        samples = min(min(a[name].n, b[name].n) for name in names)
         candidates.append(_candidate(pair, gaps, samples, rule, _LEVEL / len(pairs) / tests))
     return replace(comparison, gate=Gate(rule, tuple(candidates)))
 
@@ -203,17 +203,50 @@ def _pairs(results: Sequence[Result], baseline: str, names: Sequence[str], k: in
         return tuple(Pair(a.name, b.name, why_not=f"the run of {early.name} is unfinished") for a, b in wanted)
     pairs = [_pair(a, b, names, k) for a, b in wanted]
     tested = [pair.p_value for pair in pairs if pair.p_value is not None]
-    corrected = iter(holm(tested))
-    return tuple(pair if pair.p_value is None else _with_decision(pair, next(corrected)) for pair in pairs)
+    p_holms = holm(tested)
+    # Holm's method stops at this level: every pair that it does not accept has a p-value above it.
+    strictness = max(1, sum(p > _LEVEL for p in p_holms))
+    corrected = iter(p_holms)
+    return tuple(
+        pair if pair.p_value is None else _with_decision(pair, _gaps(a, b, names, k), next(corrected), strictness)
+        for pair, (a, b) in zip(pairs, wanted, strict=True)
+    )
 
 
-def _with_decision(pair: Pair, p_holm: float) -> Pair:
-    """A copy of `pair` with its Holm-corrected p-value, and with whether the two results differ significantly.
+def _gaps(a: Result, b: Result, names: Sequence[str], k: int) -> list[float]:
+    """Each problem's pass@k of `a` minus that of `b`."""
+    assert a.problems is not None
+    assert b.problems is not None
+    both = ((a.problems[name], b.problems[name]) for name in names)
+    return [pass_at_k(x.n, x.c, k) - pass_at_k(y.n, y.c, k) for x, y in both]
 
-    They do only if the confidence interval excludes 0 and the corrected p-value is at most 5%.
+
+def _with_decision(pair: Pair, gaps: Sequence[float], p_holm: float, strictness: int) -> Pair:
+    """A copy of `pair` with its verdict, and with an interval and a detectable gap that agree with that verdict.
+
+    Two results are distinguishable only if the t interval excludes 0 and the corrected p-value is at most 5%. If the
+    p-value is larger, the pair has failed a test at a level that is `strictness` times smaller.
     """
-    apart = pair.low is not None and pair.high is not None and (pair.low > 0 or pair.high < 0)
-    return replace(pair, p_holm=p_holm, distinguishable=apart and p_holm <= _LEVEL)
+    low, high = pair.low, pair.high
+    alpha = pair.look_alpha or _LEVEL
+    is_sparse = 0 < differing(gaps) < fewest_differing(_LEVEL)
+    apart = low is not None and high is not None and (low > 0 or high < 0)
+    distinguishable = apart and p_holm <= _LEVEL
+    level = alpha if p_holm <= _LEVEL else alpha / strictness
+    if low is not None and high is not None and not distinguishable and (apart or is_sparse):
+        low, high = widened(low, high, gaps, level if apart else alpha)
+    can_detect = power(gaps, level, is_detected=distinguishable)
+    return replace(
+        pair,
+        low=low,
+        high=high,
+        p_holm=p_holm,
+        distinguishable=distinguishable,
+        differing=differing(gaps),
+        fewest_differing=fewest_differing(level),
+        smallest_gap=can_detect.smallest_gap,
+        problems_needed=can_detect.problems_needed,
+    )
 
 
 def _pair(a: Result, b: Result, names: Sequence[str], k: int) -> Pair:
@@ -240,8 +273,6 @@ def _pair(a: Result, b: Result, names: Sequence[str], k: int) -> Pair:
         p_value=min(1.0, found.p_value / share),
         look_alpha=None if share == 1 else _LEVEL * share,
         method=found.method,
-        smallest_gap=found.smallest_gap,
-        problems_needed=found.problems_needed,
         better=sum(x > y for x, y in rates),
         worse=sum(x < y for x, y in rates),
         equal=sum(x == y for x, y in rates),

@@ -20,6 +20,7 @@ from halo_forge.sandbox.base import Tier, comparable_tier
 
 _MAX_TOKENS = ("sampling", "max_tokens")
 _AGENT = ("sampling", "agent")
+_PROMPTS = (*_AGENT, "prompts")  # a hash, which is not shown
 _FEEDBACK = ("feedback",)
 _TIER = ("sandbox", "tier")
 # Settings in a result file by path, with their names for the reader. All `limits` are checked too.
@@ -123,8 +124,20 @@ def _settings(results: Sequence[Result], settings: Mapping[tuple[str, ...], str]
     for path, label in settings.items():
         values = {result.path: value for result in results if (value := _setting(result, path)) is not _UNKNOWN}
         distinct = {_key(comparable_tier(value) if path == _TIER else value) for value in values.values()}
-        if len(distinct) > 1 and not (path == ("verifier",) and _same_judge(results)):
-            yield _values_by_file(label, values)
+        if len(distinct) < 2 or (path == ("verifier",) and _same_judge(results)):
+            continue
+        if path == _PROMPTS and len({_key(result.setting(*_AGENT, "program")) for result in results}) > 1:
+            continue  # the note on the programs says more
+        readable = {file: None if path == _PROMPTS else _without_hash(value) for file, value in values.items()}
+        if len(set(map(_key, readable.values()))) > 1:
+            yield _values_by_file(label, readable)
+        else:
+            yield f"{label}: not the same in {_listed(list(values))}"
+
+
+def _without_hash(value: Any) -> Any:
+    """A setting without its hash, which tells a reader nothing."""
+    return {key: one for key, one in value.items() if key != "hash"} if isinstance(value, dict) else value
 
 
 def _packages(results: Sequence[Result]) -> Iterator[str]:

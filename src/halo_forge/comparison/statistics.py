@@ -1,9 +1,9 @@
-"""Statistics for results on the same problems: difference, interval, p-value and required sample size.
+"""Statistics for results on the same problems: difference, interval and p-value.
 
 Terms as in `halo_forge.metrics`: a problem has ``n`` judged samples, of which ``c`` passed. ``a`` and ``b`` hold one
 ``(n, c)`` for each problem, in the same order. A problem's difference is ``d = pass@k of a - pass@k of b``.
 
-Sources: [Miller] E. Miller, Adding Error Bars to Evals, 2024, arXiv:2411.00640 (pairing, planning); R. A. Fisher, The
+Sources: [Miller] E. Miller, Adding Error Bars to Evals, 2024, arXiv:2411.00640 (pairing); R. A. Fisher, The
 Design of Experiments, 1935 (the sign-flip distribution); Q. McNemar, Psychometrika 12 (1947) 153-157; S. Holm, A Simple
 Sequentially Rejective Multiple Test Procedure, Scand. J. Statist. 6 (1979) 65-70.
 """
@@ -23,7 +23,6 @@ Counts = Sequence[tuple[int, int]]
 
 RESAMPLES = 9999
 SEED = 0  # for resampling, so that the same files give the same p-value
-POWER = 1.96 + 0.84  # two-sided 5%, detected in 80% of cases
 _ALPHA = 0.05
 _ROUNDING = 1e-12  # differences up to this are rounding errors
 _EXACT_SAMPLES = 2_000  # above this n, binomials for k > 1 are too large to sum for every problem
@@ -39,9 +38,6 @@ class Difference:
         value: in [-1, 1].
         low, high: 95% interval for new problems of the same kind; ``None`` with a single problem.
         p_value: two-sided, from the sign-flip distribution.
-        smallest_gap: the true difference that this many problems detect in 80% of cases; ``None`` if the differences do
-            not vary, because their variance is then unknown.
-        problems_needed: number of problems that would detect a true difference of `value` in 80% of cases.
     """
 
     value: float
@@ -49,8 +45,6 @@ class Difference:
     high: float | None
     p_value: float
     method: Method
-    smallest_gap: float | None
-    problems_needed: int | None
 
 
 def difference(a: Counts, b: Counts, k: int, alpha: float = _ALPHA) -> Difference:
@@ -71,26 +65,7 @@ def difference(a: Counts, b: Counts, k: int, alpha: float = _ALPHA) -> Differenc
     value = math.fsum(gaps) / len(gaps)
     p, method = sign_flip(a, b, k)
     low, high = interval(values_a, values_b, alpha)
-    variance = _variance(gaps, value)
-    varies = variance > 1e-24  # smaller variances are rounding errors
-    return Difference(
-        value=value,
-        low=low,
-        high=high,
-        p_value=p,
-        method=method,
-        smallest_gap=POWER * math.sqrt(variance / len(gaps)) if varies else None,
-        problems_needed=problems_needed(variance, value) if varies else None,
-    )
-
-
-def problems_needed(variance: float, gap: float) -> int | None:
-    """Problems needed to detect a true mean difference of `gap` in 80% of cases at 5%: ``2.8**2 * variance / gap**2``.
-
-    From [Miller]. `variance` is that of the problems' differences. ``None`` if `gap` is 0, because no number is enough.
-    """
-    needed = POWER**2 * variance / gap**2 if abs(gap) > _ROUNDING else math.inf
-    return math.ceil(needed) if math.isfinite(needed) else None
+    return Difference(value, low, high, p, method)
 
 
 def interval(a: Sequence[float], b: Sequence[float], alpha: float = _ALPHA) -> tuple[float, float] | tuple[None, None]:
@@ -111,6 +86,18 @@ def interval(a: Sequence[float], b: Sequence[float], alpha: float = _ALPHA) -> t
     mean = math.fsum(gaps) / len(gaps)
     reach = float(stdtrit(len(gaps) - 1, 1 - alpha / 2)) * math.sqrt(_variance(gaps, mean) / len(gaps))
     return max(-1.0, mean - reach), min(1.0, mean + reach)
+
+
+def widened(low: float, high: float, gaps: Sequence[float], alpha: float = _ALPHA) -> tuple[float, float]:
+    """Widen the t interval of a difference that is not significant, so that it contains 0.
+
+    t assumes normal differences. If few problems differ, or the exact test contradicts it, it is too narrow. The bounds
+    of `halo_forge.comparison.margin` assume nothing, so the result includes them.
+    """
+    from halo_forge.comparison.margin import margin_interval  # imports numpy, which most commands do without
+
+    safe_low, safe_high = margin_interval(gaps, alpha)
+    return min(low, safe_low, 0.0), max(high, safe_high, 0.0)
 
 
 def _variance(gaps: Sequence[float], mean: float) -> float:
@@ -210,7 +197,7 @@ class ClusteredMean:
     """A mean difference over P problems in G clusters.
 
     Attributes:
-        low, high: 95% interval; ``None`` with a single cluster.
+        low, high: 95% interval; ``None`` with a single cluster. It contains 0 if `p_value` is above 5%.
         p_value: two-sided.
     """
 
@@ -254,7 +241,10 @@ def clustered_mean(gaps: Sequence[float], groups: Sequence[Hashable]) -> Cluster
         reach = float(stdtrit(count - 1, 0.975)) * error
         low, high = max(-1.0, mean - reach), min(1.0, mean + reach)
     moved = [total for cluster in members.values() if abs(total := math.fsum(cluster)) > _ROUNDING]
-    return ClusteredMean(mean, low, high, _permuted(moved), count)
+    p_value = _permuted(moved)
+    if low is not None and high is not None and (low > 0 or high < 0) and p_value > _ALPHA:
+        low, high = widened(low, high, [math.fsum(cluster) / len(cluster) for cluster in members.values()])
+    return ClusteredMean(mean, low, high, p_value, count)
 
 
 def holm(p_values: Sequence[float]) -> list[float]:

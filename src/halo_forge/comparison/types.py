@@ -74,14 +74,15 @@ class Pair:
 
     Attributes:
         a, b: names of the results; every difference is a minus b.
-        low, high: 95% interval of the difference for new problems of the same kind. A gate has its own.
+        low, high: 95% interval of the difference for new problems of the same kind. It excludes 0 exactly if the
+            results are distinguishable. A gate has its own.
         rerun_se: standard error of the difference for new samples of the same problems.
         p_holm: `p_value` corrected for the number of pairs; equal to it if there is only one pair.
         look_alpha: the level of the interim analysis at which ``benchmark decide`` stopped one of the results. The
             interval is at that level, and `p_value` is scaled so that it can be compared with 5%.
         distinguishable: whether the interval excludes 0 and the corrected p-value is at most 5%.
-        smallest_gap: the smallest difference that this many problems detect reliably (in 80% of cases).
-        problems_needed: how many problems would reliably detect a true difference of this size.
+        smallest_gap, problems_needed: see `halo_forge.comparison.power.Power`.
+        differing, fewest_differing: on how many problems pass@k differs, and on how many it has to for a verdict.
         better, worse, equal: number of problems of which a larger, smaller or equal share of a's samples passed.
         gained, lost: problems that only a solved, and that only b solved; the largest changes first.
     """
@@ -106,6 +107,8 @@ class Pair:
     equal: int | None = None
     gained: tuple[Change, ...] = ()
     lost: tuple[Change, ...] = ()
+    differing: int | None = None
+    fewest_differing: int | None = None
 
     @property
     def direction(self) -> Direction | None:

@@ -14,10 +14,10 @@ import weakref
 from collections.abc import Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, NamedTuple, Self
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Self
 
 from halo_forge._util.remote import RemoteObject
-from halo_forge.errors import JudgeError, UserError, did_you_mean, quote, require_linux
+from halo_forge.errors import JudgeError, UserError, did_you_mean, errors_about_keywords, quote, require_linux
 from halo_forge.types import JSONObject, Verdict
 
 if TYPE_CHECKING:
@@ -60,6 +60,11 @@ class Environment:
         UserError: a setting is invalid, or the problems can't be judged on this machine.
     """
 
+    _KEYWORDS: ClassVar[Mapping[str, str]] = {
+        **{name: name for name in ("prompts", *SETTINGS)},
+        "allow_in_process": "allow_in_process=True",
+    }
+
     def __init__(
         self,
         prompts: str | os.PathLike[str] | Iterable[Mapping[str, Any]],
@@ -75,16 +80,17 @@ class Environment:
                 raise UserError(f"an environment has no setting {quote(name)}{did_you_mean(name, SETTINGS)}")
         if not isinstance(allow_in_process, bool):
             raise UserError(f"allow_in_process is {allow_in_process!r:.60}; give True or False")
-        spec = RunSpec.model_validate({"prompts": prompts, "model": "the trainer's", "agent": True, **settings})
-        self._opening = (spec, allow_in_process)
-        self._directory = os.getcwd()  # a copy finds the same files, wherever it is used
-        self._forget_process()
-        remote = self._process()
-        try:
-            self._description: Description = remote.call("description")
-        except BaseException:  # after Ctrl-C, the process would continue to build or to wait for a cluster
-            remote.close(timeout_s=0)
-            raise
+        with errors_about_keywords(self._KEYWORDS):
+            spec = RunSpec.model_validate({"prompts": prompts, "model": "the trainer's", "agent": True, **settings})
+            self._opening = (spec, allow_in_process)
+            self._directory = os.getcwd()  # a copy finds the same files, wherever it is used
+            self._forget_process()
+            remote = self._process()
+            try:
+                self._description: Description = remote.call("description")
+            except BaseException:  # after Ctrl-C, the process would continue to build or to wait for a cluster
+                remote.close(timeout_s=0)
+                raise
 
     def _forget_process(self) -> None:
         self._remote: RemoteObject | None = None

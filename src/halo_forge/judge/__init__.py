@@ -18,12 +18,14 @@ from contextlib import contextmanager, suppress
 from typing import Any, NamedTuple
 from weakref import WeakSet
 
-from halo_forge.errors import UserError
+from halo_forge.errors import UserError, errors_about_keywords
 from halo_forge.judge.client import JudgingClient, no_verdict
 from halo_forge.problems.rows import read_row
 from halo_forge.types import Feedback, Language, Limits, Problem, Sample, Turn, Verdict
 from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.feedback import feedback
+
+_KEYWORDS = {name: name for name in ("workers", "python", "compile_flags", "sandbox")}
 
 
 class Judge:
@@ -251,4 +253,5 @@ def _left_s(end_s: float | None) -> float | None:
 def _verdicts(futures: Mapping[Future[Verdict], str], deadline_s: float | None) -> list[Verdict]:
     """The verdicts in order, with a judge error for each cancelled future. `futures` maps futures to problem ids."""
     late = f"not judged within {deadline_s} s"
-    return [no_verdict(name, late) if future.cancelled() else future.result() for future, name in futures.items()]
+    with errors_about_keywords(_KEYWORDS):
+        return [no_verdict(name, late) if future.cancelled() else future.result() for future, name in futures.items()]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -34,6 +36,22 @@ def cached() -> list[CachedModel]:
     return sorted(CachedModel(repo.repo_id, repo.size_on_disk, repo.repo_path) for repo in models)
 
 
+@contextmanager
+def _errors(hub_id: str) -> Iterator[None]:
+    """Word the hub's errors. If it has not found the model, the id may be a mistyped path such as models/tuned."""
+    from huggingface_hub.errors import GatedRepoError, LocalEntryNotFoundError, RepositoryNotFoundError
+
+    try:
+        with hub_errors(f"model '{hub_id}'", ModelError, "give a directory or a file"):
+            yield
+    except ModelError as error:
+        cause = error.__cause__
+        is_absent = isinstance(cause, RepositoryNotFoundError | LocalEntryNotFoundError)
+        if not is_absent or isinstance(cause, GatedRepoError):
+            raise
+        raise ModelError(f"there is no model directory '{hub_id}', and {error}") from cause
+
+
 def fetch(hub_id: str) -> Path:
     """The directory of a hub's model in the hub's own cache. Files that are not cached are downloaded.
 
@@ -42,7 +60,7 @@ def fetch(hub_id: str) -> Path:
     from huggingface_hub import snapshot_download
 
     unused = [*_OTHER_FORMATS, *_MISTRALS_FORMAT]
-    with hub_errors(f"model '{hub_id}'", ModelError, "give a directory or a file"):
+    with _errors(hub_id):
         path = Path(snapshot_download(hub_id, allow_patterns=_FILES, ignore_patterns=unused))
         if not any(path.glob("*.safetensors")):
             patterns = [*_FILES, *_OLD_FILES]
@@ -71,7 +89,7 @@ def missing_bytes(hub_id: str) -> int:
         chosen = {"allow_patterns": patterns, "ignore_patterns": unused}
         return list(snapshot_download(hub_id, **chosen, dry_run=True, tqdm_class=Silent))
 
-    with hub_errors(f"model '{hub_id}'", ModelError, "give a directory or a file"):
+    with _errors(hub_id):
         try:
             files = listed(_FILES, [*_OTHER_FORMATS, *_MISTRALS_FORMAT])
             if not any(file.filename.endswith(".safetensors") for file in files):

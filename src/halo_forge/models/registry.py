@@ -221,8 +221,12 @@ def check_request(request: EngineRequest) -> None:
 def _require_engine(source: ModelSource) -> None:
     engine = source.engine
     if missing := missing_for(engine):
+        # A mistyped path such as models/tuned looks like a hub id.
+        model = f"model {source.name}"
+        if source.hub_id is not None:
+            model = f"there is no model directory '{source.hub_id}'; a hub's model of that name"
         raise ModelError(
-            f"model {source.name} needs engine {engine}, and {' and '.join(missing)} cannot be imported; "
+            f"{model} needs engine {engine}, and {' and '.join(missing)} cannot be imported; "
             f"to install it: {install_extra(engine, machine_gpu())}"
         )
 
@@ -388,6 +392,8 @@ def _unknown_model_message(model: str, path: Path) -> str:
     if os.path.isdir(path.parent):
         near += [str(p) for p in (*path.parent.glob("*.gguf"), *models_in(path.parent))]
     what = "there is no file" if path.suffix == ".gguf" else "unknown model"
+    if path.suffix != ".gguf" and os.sep in model and "://" not in model:
+        return f"there is no model directory '{model[:_LONGEST_SHOWN]}'{did_you_mean(model, near)}; check the path"
     return f"{what} '{model[:_LONGEST_SHOWN]}'{did_you_mean(model, near)}; give {known}"
 
 

@@ -40,7 +40,9 @@ def effort_lines(result: Result) -> Iterator[str]:
     if agent is None:
         return
     if (program := result.setting("sampling", "agent", "program")) is not None:
-        yield f"agent program: {program} {result.setting('sampling', 'agent', 'program_version') or ''}".rstrip()
+        parts = str(result.setting("sampling", "agent", "program_version") or "").split(", ")
+        version = ", ".join(part for part in parts if not part.startswith("sha256:"))  # a hash tells a reader nothing
+        yield f"agent program: {program} {version}".rstrip()
     errors = pluralise(agent.format_errors, "format error")
     yield (
         f"steps: a median of {agent.median_steps:g} per episode, at most {agent.max_steps}; "

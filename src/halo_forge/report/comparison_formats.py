@@ -137,7 +137,7 @@ def to_csv(comparison: Comparison) -> str:
 
 
 def to_markdown(comparison: Comparison) -> str:
-    """The outcome of the gate, the table, and the verdict."""
+    """The outcome of the gate and the table, or else the table and the verdict."""
     return markdown_text(comparison, [comparison_table(comparison)], _verdicts(comparison))
 
 
@@ -147,6 +147,8 @@ def to_latex(comparison: Comparison) -> str:
 
 
 def _verdicts(comparison: Comparison) -> list[str]:
+    if comparison.gate is not None:  # its own sentences are the finding
+        return []
     return [headline(comparison), *(line for _, line in against_baseline(comparison))]
 
 

@@ -43,12 +43,14 @@ _UNBOUNDED = 10_000  # columns
 def render(comparison: Comparison, console: Console) -> RenderableType:
     """The complete output, top to bottom. The width of `console` decides whether the table has to be split."""
     tables = fitted_tables(comparison_table(comparison), console)
-    parts: list[RenderableType] = [*gate_texts(comparison), Text(headline(comparison), "bold"), Text(), *tables, Text()]
+    findings = gate_texts(comparison) or [Text(headline(comparison), "bold")]
+    parts: list[RenderableType] = [*findings, Text(), *tables]
     if endings := endings_table(comparison):
-        parts += [*fitted_tables(endings, console), Text()]
+        parts += [Text(), *fitted_tables(endings, console)]
     if caveats := compared_lines(comparison, has_endings=True):
-        parts += [*caveats, Text()]
-    parts += [Text(line) for line in _sentences(comparison)]
+        parts += [Text(), *caveats]
+    if comparison.gate is None and (sentences := list(_sentences(comparison))):
+        parts += [Text(), *map(Text, sentences)]
     if (foremost := _foremost(comparison)) is not None:
         parts += [Text(), *(Text(line) for line in sides(foremost))]
     parts += resource_lines(comparison, console)
@@ -127,7 +129,7 @@ def _sentences(comparison: Comparison) -> Iterator[str]:
     shown = against_baseline(comparison)
     for pair, line in shown:
         yield line
-        if len(shown) == 1 and pair.difference is not None:
+        if len(shown) == 1 and pair.rerun_se is not None:
             yield rerun_sentence(pair)
     if len(shown) > 1:
         yield f"All {len(comparison.pairs)} pairs, with the problems that differ: --format json, or --output FILE"
@@ -135,7 +137,7 @@ def _sentences(comparison: Comparison) -> Iterator[str]:
 
 def _categories(comparison: Comparison) -> Table:
     names = [row.result.name for row in comparison.rows if row.result.name in comparison.categories[0].pass_at_k]
-    shown = names
+    shown = sorted(names, key=lambda name: name != comparison.baseline)  # differences are against the baseline
     if len(names) > _MOST_IN_CATEGORIES:  # the baseline and the best of the others, because more would not fit
         pair = _foremost(comparison)
         shown = [best_first(comparison)[0].result.name] if pair is None else [pair.b, pair.a]

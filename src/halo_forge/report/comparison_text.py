@@ -6,21 +6,21 @@ say how many problems would be needed to find out.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from dataclasses import dataclass
-from math import floor, log10
 
 from halo_forge.comparison.types import Change, Comparison, Pair, Row
 from halo_forge.episode import Ending
 from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import is_agent
-from halo_forge.report.numbers import format_count, format_significant
+from halo_forge.report.numbers import format_bound, format_count, format_significant, rounded_up
 from halo_forge.report.terminal import format_interval, format_percent, format_seconds
 from halo_forge.result import EndingCount
 from halo_forge.results.tries import first_try
 from halo_forge.types import Estimate
 
 DISTINGUISHABLE, NOT_DISTINGUISHABLE = "Distinguishable.", "Not distinguishable."
+_LEVEL = 0.05
 _SMALLEST_P = 0.0001
 _SHOWN_CHANGES = 6
 _NORMAL = 1.96
@@ -29,11 +29,6 @@ _NORMAL = 1.96
 def format_points(value: float) -> str:
     """A difference of rates in percentage points: ``+3.1``."""
     return f"{round(100 * value, 1) + 0.0:+.1f}"
-
-
-def format_bound(value: float) -> str:
-    """Like `format_points`, but a bound just below 0 keeps its sign, because the interval may then exclude 0."""
-    return f"{round(100 * value, 9) + 0.0:+.1f}"
 
 
 def format_p(p: float) -> str:
@@ -88,22 +83,14 @@ def sentence(pair: Pair, pairs: int) -> str:
         return f"{start}no verdict: {pair.why_not}."
     interval = "no interval (a single problem)"
     if pair.low is not None and pair.high is not None:
-        interval = f"95% CI [{format_points(pair.low)}, {format_bound(pair.high)}]"
+        interval = f"95% CI [{format_bound(pair.low)}, {format_bound(pair.high)}]"
     corrected = f" (Holm, {pairs} pairs)" if pairs > 1 else ""
     if pair.look_alpha is not None:
         corrected += ", both allowing for the interim analyses of benchmark decide"
     p = format_p(pair.p_holm)
     p_text = f"paired p {p}" if p.startswith("<") else f"paired p = {p}"
     numbers = f"{format_points(pair.difference)} pts, {interval}, {p_text}{corrected}"
-    return f"{start}{numbers}. {verdict(pair)} {_consequence(pair, pair.difference)}{_disagreement(pair, pairs)}"
-
-
-def _disagreement(pair: Pair, pairs: int) -> str:
-    """Why the interval seems to contradict the verdict; empty if it does not."""
-    if pair.low is None or pair.high is None or pair.distinguishable == (pair.low > 0 or pair.high < 0):
-        return ""
-    why = "is not corrected for the number of pairs" if pairs > 1 else "is an approximation"
-    return f" The interval excludes 0, but it {why}, so the p-value decides."
+    return f"{start}{numbers}. {verdict(pair)} {_consequence(pair, pair.difference)}"
 
 
 def against_baseline(comparison: Comparison) -> list[tuple[Pair, str]]:
@@ -116,7 +103,7 @@ def against_baseline(comparison: Comparison) -> list[tuple[Pair, str]]:
 def rerun_sentence(pair: Pair) -> str:
     """Text that says how far the difference between two results would move with new samples of the same problems."""
     if pair.rerun_se is None:
-        return "The interval is for new problems of this kind. The noise of a rerun needs more samples to estimate."
+        return "The interval is for new problems of this kind."
     return (
         "The interval is for new problems of this kind. With the same problems and new samples, "
         f"the difference would move by ±{100 * _NORMAL * pair.rerun_se:.1f} pts (95%)."
@@ -181,19 +168,26 @@ def _consequence(pair: Pair, difference: float) -> str:
         return "Sampling was stopped by a rule, so this says little about a whole run."
     if pair.problems == 1:
         return "One problem says nothing about others."
-    if pair.smallest_gap is None:
-        same = "scores the same with both" if abs(difference) < 5e-4 else "differs by the same amount"
-        return f"Every problem {same}, so this run cannot say how many would be needed."
-    reliable = (
-        f"This run reliably detects gaps of {100 * pair.smallest_gap:.1f} pts or more"
-        if pair.smallest_gap <= 1
-        else f"{pair.problems} problems are too few to detect any gap reliably"
-    )
-    needed = pair.problems_needed
-    if needed is None or needed <= (pair.problems or 0) or abs(difference) < 5e-4:
-        return f"{reliable}."
-    needed = round(needed, 1 - floor(log10(needed)))  # two significant digits
-    return f"{reliable}; a true gap of {100 * abs(difference):.1f} would need about {needed} problems."
+    if (pair.problems or 0) < (pair.fewest_differing or 0):
+        return f"{pair.problems} problems are too few: a verdict needs at least {pair.fewest_differing}."
+    if pair.differing == 0:
+        return "Every problem scores the same with both."
+    if pair.p_holm is not None and pair.p_holm <= _LEVEL:
+        return "The p-value is small, but a verdict also needs an interval that excludes 0."
+    if pair.problems_needed is None or abs(difference) < 5e-4:
+        return f"{_detectable(pair)}."
+    needed = rounded_up(pair.problems_needed)
+    return f"{_detectable(pair)}; a true gap of {100 * abs(difference):.1f} would need about {needed} problems."
+
+
+def _detectable(pair: Pair) -> str:
+    """Which gaps the problems of a pair can detect, or why they can detect none."""
+    if pair.smallest_gap is not None:
+        return f"This run reliably detects gaps of {100 * pair.smallest_gap:.1f} pts or more"
+    problems, differing, fewest = pair.problems or 0, pair.differing or 0, pair.fewest_differing or 0
+    if differing < fewest:
+        return f"Only {pluralise(differing, 'problem differs', 'problems differ')}, and a verdict needs {fewest}"
+    return f"{problems} problems are too few to detect any gap reliably"
 
 
 UNKNOWN = "n/a"
@@ -217,7 +211,7 @@ Table = list[dict[str, Cell]]
 
 
 def comparison_table(comparison: Comparison) -> Table:
-    """A row for each result."""
+    """A row for each result, without the columns that say nothing. A gate's sentences replace the differences."""
     has_totals_only = any(row.samples is None for row in comparison.rows)
     has_official_rates = any(row.result.swe_bench is not None for row in comparison.rows)
     p_title = "p (Holm)" if len(comparison.pairs) > 1 else "p"
@@ -228,14 +222,14 @@ def comparison_table(comparison: Comparison) -> Table:
         if pair is not None and pair.difference is not None:
             bounds = ""
             if pair.low is not None and pair.high is not None:
-                bounds = f"{format_points(pair.low)} to {format_bound(pair.high)}"
+                bounds = f"{format_bound(pair.low)} to {format_bound(pair.high)}"
             difference = Cell(f"{format_points(pair.difference)} pts", bounds, tone_of(pair))
         p = "" if pair is None else UNKNOWN if pair.p_holm is None else format_p(pair.p_holm)
         first, *further = ({comparison.measure(k): pass_at_k_cell(row, k)} for k in comparison.ks)
         cells = {"model": Cell(row.result.name), **first}
         if has_totals_only:
             cells["first sample passes"] = rate_cell(row.pass_rate)
-        if len(comparison.rows) > 1 and not comparison.unfinished:
+        if comparison.gate is None and any(one.p_holm is not None for one in comparison.pairs):
             cells |= {"difference": difference, p_title: Cell(p)}
         for rate in further:
             cells |= rate
@@ -251,10 +245,16 @@ def comparison_table(comparison: Comparison) -> Table:
         else:
             cells["tokens"] = _tokens(row, tokens.completion)
         cells["time"] = _time(row)
-        if any(other.result.energy_wh is not None for other in comparison.rows):
-            cells["energy"] = energy_cell(row.result.energy_wh)
+        cells["energy"] = energy_cell(row.result.energy_wh)
         table.append(cells)
-    return table
+    return without_empty_columns(table, keep=("model", comparison.measure()))
+
+
+def without_empty_columns(table: Table, keep: Container[str]) -> Table:
+    """The table without the columns in which no value is known, except for those whose titles are in `keep`."""
+    empty = (Cell(UNKNOWN), Cell(""))
+    titles = [title for title in table[0] if title in keep or any(row[title] not in empty for row in table)]
+    return [{title: row[title] for title in titles} for row in table]
 
 
 def endings_table(comparison: Comparison) -> Table:

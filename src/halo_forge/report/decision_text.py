@@ -14,10 +14,10 @@ from halo_forge.comparison.looks import Conclusion, Evidence
 from halo_forge.errors import pluralise
 from halo_forge.report import comparison_formats
 from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines
-from halo_forge.report.comparison_text import format_bound, format_points
+from halo_forge.report.comparison_text import format_points
 from halo_forge.report.escaping import for_markdown
-from halo_forge.report.gate_text import claims, rounded_up
-from halo_forge.report.numbers import format_significant
+from halo_forge.report.gate_text import claims
+from halo_forge.report.numbers import format_bound, format_significant, rounded_up
 from halo_forge.report.terminal import format_percent, plain_table
 from halo_forge.types import JSONObject
 
@@ -49,7 +49,7 @@ def _claim(decision: Decision) -> str:
 
 
 def _interval(evidence: Evidence) -> str:
-    return f"{format_points(evidence.low)} to {format_bound(evidence.high)}"
+    return f"{format_bound(evidence.low)} to {format_bound(evidence.high)}"
 
 
 def _sentences(decision: Decision) -> list[str]:

@@ -7,13 +7,14 @@ from collections.abc import Iterator
 from rich.console import RenderableType
 from rich.table import Table
 
+from halo_forge.project import NO_CHANGE
 from halo_forge.result import Result
 from halo_forge.results.beside import stored_outlines
 from halo_forge.results.failure_facts import Fact, count_facts
 
 FACT_WORDS = {
     Fact.REPEATED: ("repeated itself", "the same command got the same output three times in a row"),
-    Fact.NO_CHANGE: ("changed nothing", "it ended without a change that counts"),
+    Fact.NO_CHANGE: ("changed nothing", NO_CHANGE),
     Fact.OTHER_FILES: ("changed other files", "it changed no file that the reference changes"),
     Fact.BROKE_TESTS: ("broke tests", "a test fails that passed before its change"),
     Fact.NETWORK: ("tried the network", "a command needed the network; a workspace has none"),
@@ -26,6 +27,7 @@ def fact_lines(result: Result) -> Iterator[RenderableType]:
     if result.agent is None:
         return
     counts = {fact: count for fact, count in count_facts(stored_outlines(result)).items() if count.occurs}
+    counts.pop(Fact.NO_CHANGE, None)  # the outcome `no_code` says that
     if not any(count.of_failed for count in counts.values()):
         return
     table = Table(box=None, pad_edge=False, header_style="dim")

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from math import ceil, floor, log10
-
 from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.gate import Candidate, GateOutcome, Requirement, Rule
 from halo_forge.comparison.types import Comparison
 from halo_forge.errors import pluralise
-from halo_forge.report.comparison_text import format_bound, format_points
+from halo_forge.report.comparison_text import format_points
+from halo_forge.report.numbers import format_bound, rounded_up
 
 
 def gate_lines(comparison: Comparison | Leaderboard) -> list[tuple[GateOutcome, str]]:
@@ -34,7 +33,7 @@ def _sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: Cand
         return f"{start}: {candidate.why_not}."
     text = (
         f"{start}: {format_points(candidate.difference)} pts at {comparison.measure()}; "
-        f"the gate's own interval is {_bound(candidate.low, rule)} to {_bound(candidate.high, rule)}."
+        f"the gate's interval is {_bound(candidate.low, rule)} to {_bound(candidate.high, rule)}."
     )
     if candidate.outcome is not GateOutcome.UNDECIDED:
         return text
@@ -47,8 +46,7 @@ def _sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: Cand
     if candidate.samples_needed is not None:
         return f"{text} {problems}, or {rounded_up(candidate.samples_needed)} samples of each of these problems."
     if pair.rerun_se is None:
-        needed = f"to estimate how many, both runs need {2 * comparison.k} per problem"
-        return f"{text} {problems}. More samples might also decide it; {needed}."
+        return f"{text} {problems}, and more samples might."
     return f"{text} {problems}; more samples of these problems would not."
 
 
@@ -67,9 +65,3 @@ def _bound(value: float, rule: Rule) -> str:
     """Format an interval's bound in points, with a second decimal if it is very close to the margin."""
     is_close = rule.margin_points and abs(100 * abs(value) - rule.margin_points) < 0.05
     return f"{100 * value:+.2f}" if is_close else format_bound(value)
-
-
-def rounded_up(number: int) -> int:
-    """Round a positive number up to two significant digits."""
-    unit = int(10 ** max(0, floor(log10(number)) - 1))
-    return ceil(number / unit) * unit

@@ -80,10 +80,15 @@ def _numbers(board: Leaderboard, model: str) -> Iterator[tuple[str, object]]:
 
 
 def to_markdown(board: Leaderboard) -> str:
-    """The leaderboard as Markdown: the outcome of the gate, the tables, and the headline."""
-    return markdown_text(board, score_tables(board), [*legend(board), board.headline])
+    """The leaderboard as Markdown: the tables, with the outcome of the gate or else the headline."""
+    return markdown_text(board, score_tables(board), [*legend(board), *_headline(board)])
 
 
 def to_latex(board: Leaderboard) -> str:
     """The leaderboard as LaTeX tables for the booktabs package. The headline is in a comment above them."""
-    return latex_text(board, score_tables(board), [board.headline, *legend(board)])
+    return latex_text(board, score_tables(board), [*_headline(board), *legend(board)])
+
+
+def _headline(board: Leaderboard) -> list[str]:
+    """The headline, unless the sentences of a gate are the finding."""
+    return [board.headline] if board.gate is None else []

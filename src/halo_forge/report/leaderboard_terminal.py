@@ -14,7 +14,7 @@ from halo_forge.report.leaderboard_text import legend, score_tables
 def render(board: Leaderboard, console: Console) -> RenderableType:
     """The complete output, top to bottom. The width of `console` decides whether a table has to be split."""
     first, *further = score_tables(board)
-    parts: list[RenderableType] = [*gate_texts(board), Text(board.headline, "bold"), Text()]
+    parts: list[RenderableType] = [*(gate_texts(board) or [Text(board.headline, "bold")]), Text()]
     parts += fitted_tables(first, console)
     parts += [Text(line, "dim") for line in legend(board)]
     for table in further:

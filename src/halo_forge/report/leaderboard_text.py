@@ -34,7 +34,7 @@ def legend(board: Leaderboard) -> list[str]:
     """The line that explains the table's marks ★ (best score) and ≈ (tied with it); empty if there are no marks."""
     if not any(map(board.standings, board.benchmarks)):
         return []
-    mean = "; the mean is not tested" if len(board.benchmarks) > 1 else ""
+    mean = "; the mean is not tested" if _has_means(board) else ""
     return [f"★ the best score; ≈ not distinguishable from it (paired test at 5%, Holm's correction){mean}"]
 
 
@@ -46,7 +46,7 @@ def score_tables(board: Leaderboard) -> list[Table]:
         for model, cells in zip(board.models, first, strict=True):
             if (standing := standings.get(model)) in MARKS:
                 cells[title] = replace(cells[title], value=f"{MARKS[standing]} {cells[title].value}", tone="leading")
-    if len(board.benchmarks) > 1:
+    if _has_means(board):
         for model, cells in zip(board.models, first, strict=True):
             cells["mean"] = Cell(UNKNOWN if (mean := board.mean(model)) is None else f"{100 * mean:.1f}%")
     metrics = dict.fromkeys(name for comparison in board.benchmarks.values() for name in comparison.rows[0].metrics)
@@ -55,6 +55,10 @@ def score_tables(board: Leaderboard) -> list[Table]:
         *(_table(board, f"pass@{k}", partial(pass_at_k_cell, k=k)) for k in board.ks[1:]),
         *(_table(board, name, partial(_metric_cell, name=name)) for name in metrics),
     ]
+
+
+def _has_means(board: Leaderboard) -> bool:
+    return len(board.benchmarks) > 1 and any(board.mean(model) is not None for model in board.models)
 
 
 def _table(board: Leaderboard, measure: str, cell_of: Callable[[Row], Cell]) -> Table:

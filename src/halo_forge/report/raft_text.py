@@ -18,12 +18,11 @@ from halo_forge.report.comparison_text import (
     Cell,
     Table,
     energy_cell,
-    format_bound,
     format_p,
     format_points,
     rate_cell,
 )
-from halo_forge.report.numbers import format_significant
+from halo_forge.report.numbers import format_bound, format_significant
 from halo_forge.report.terminal import format_percent, format_seconds
 from halo_forge.results.raft_run import (
     BASELINE,
@@ -90,8 +89,8 @@ def difference_in_words(found: PairedDifference) -> str:
     """A difference as text, such as ``pass@1 +12.3 points (+4.1 to +20.5): better``."""
     bounds = "no interval"
     if found.low is not None and found.high is not None:
-        bounds = f"{format_points(found.low)} to {format_bound(found.high)}"
-        if found.verdict == UNDECIDED and (found.low > 0 or found.high < 0):
+        bounds = f"{format_bound(found.low)} to {format_bound(found.high)}"
+        if found.verdict == UNDECIDED and (found.low > 0 or found.high < 0):  # as earlier releases stored it
             bounds += f", but p = {format_p(found.p_value)}"
     return f"{measure_in_words(found.measure)} {format_points(found.value)} points ({bounds}): {found.verdict}"
 

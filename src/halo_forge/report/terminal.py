@@ -11,7 +11,8 @@ from rich.text import Text
 
 from halo_forge.episode import Ending
 from halo_forge.errors import pluralise
-from halo_forge.metrics import Metric
+from halo_forge.metrics import Metric, mean_pass_at_k
+from halo_forge.project import NO_CHANGE
 from halo_forge.report.agent_text import ENDING_MEANINGS, effort_lines, is_agent
 from halo_forge.report.caveat_text import CaveatLine, Severity, ending_of, lines_of
 from halo_forge.report.fact_text import fact_lines
@@ -21,7 +22,7 @@ from halo_forge.result import AgentCount, Cost, Hardware, Result
 from halo_forge.results.caveats import caveats_of, step_limit_advice
 from halo_forge.results.tries import solved_in_any_try
 from halo_forge.thinking import advised_budget
-from halo_forge.types import Caveat, Estimate, Outcome
+from halo_forge.types import UNCATEGORIZED, Caveat, Estimate, Outcome
 
 OUTCOME_MEANINGS = {
     Outcome.ACCEPTED: "passed",
@@ -44,6 +45,7 @@ OUTCOME_STYLES = dict.fromkeys(Outcome, "yellow") | {
 }
 Again = Callable[[Mapping[str, str | None]], str]
 """Returns the command line that created a result, with some options changed."""
+_INTERVAL = "95% interval"
 _BAR = 24
 _MANY_CUT = 0.2  # share of the samples
 
@@ -136,7 +138,7 @@ def _protocol(result: Result) -> Iterator[Text]:
 
 
 def _rates(result: Result, has_own_ks: bool) -> Table:
-    table = plain_table("metric", "so far" if result.unfinished else "value", "95% interval", "what it means")
+    table = plain_table("metric", "so far" if result.unfinished else "value", _INTERVAL, "what it means")
     table.columns[1].justify = table.columns[2].justify = "right"
     rates = result.rates
     meaning = "the source parses" if result.setting("problems", "languages") == ["python"] else "samples that compile"
@@ -159,15 +161,29 @@ def _rates(result: Result, has_own_ks: bool) -> Table:
     solved, meaning = result.solved, "problems with at least one sample that passed"
     if (in_any_try := solved_in_any_try(result)) is not None:
         solved, meaning = in_any_try, f"problems that passed within {result.most_tries} tries; {solved} at the first"
-    table.add_row("solved", f"{solved} of {result.total}", "", meaning)
+    if in_any_try is not None or _has_several_samples(result):
+        table.add_row("solved", f"{solved} of {result.total}", "", meaning)
     if (official := result.swe_bench) is not None and official.official_rate is not None:
         of_all = f"{official.resolved} resolved of {pluralise(official.asked, 'instance')}, judged or not"
         table.add_row("official rate", f"{official.official_rate:.1%}", "", of_all)
+    return _without_empty(table, _INTERVAL)
+
+
+def _has_several_samples(result: Result) -> bool:
+    """Whether some problem has more than one judged sample. Otherwise "solved" only repeats pass@1."""
+    return result.samples.total > (result.total or 0)
+
+
+def _without_empty(table: Table, *titles: str) -> Table:
+    """Remove the columns with these titles from `table` if they have no value."""
+    for column in [column for column in table.columns if column.header in titles]:
+        if all(cell in ("", "n/a") for cell in column.cells):
+            table.columns.remove(column)
     return table
 
 
 def _tries(result: Result) -> Iterator[RenderableType]:
-    table = plain_table("try", "samples", "passed", "pass so far", "95% interval", "tokens in", "tokens out")
+    table = plain_table("try", "samples", "passed", "pass so far", _INTERVAL, "tokens in", "tokens out")
     for column in table.columns[1:]:
         column.justify = "right"
     for number, one in result.all_tries.items():
@@ -175,7 +191,7 @@ def _tries(result: Result) -> Iterator[RenderableType]:
         counts = map(str, (number, one.samples, one.passed))
         tokens = ("n/a" if count is None else f"{count:,}" for count in (one.prompt_tokens, one.completion_tokens))
         table.add_row(*counts, Text(format_percent(rate), "bold"), format_interval(rate), *tokens)
-    yield table
+    yield _without_empty(table, _INTERVAL, "tokens in", "tokens out")
     yield from map(Text, gain_lines(result))
     yield Text(f"--feedback {result.feedback}; numbers that do not mention tries describe the first try", "dim")
 
@@ -209,12 +225,18 @@ def _rate(name: str, k: int, estimate: Estimate, description: str) -> tuple[Text
 
 
 def _categories(result: Result) -> Table:
-    table = plain_table("category", "problems", "first sample passes", "solved")
+    counts: dict[str, list[tuple[int, int]]] = {}
+    for problem in (result.problems or {}).values():
+        counts.setdefault(UNCATEGORIZED if problem.category is None else problem.category, []).append(
+            (problem.n, problem.c)
+        )
+    table = plain_table("category", "problems", "pass@1", "solved")
     for column in table.columns[1:]:
         column.justify = "right"
     for name, count in result.by_category.items():
-        table.add_row(name, str(count.total), str(count.passed), str(count.solved))
-    return table
+        rate = format_percent(mean_pass_at_k(counts.get(name, []), 1))
+        table.add_row(name, str(count.total), rate, str(count.solved) if _has_several_samples(result) else "")
+    return _without_empty(table, "pass@1", "solved")
 
 
 def _outcomes(result: Result) -> Table:
@@ -224,9 +246,7 @@ def _outcomes(result: Result) -> Table:
     for outcome, count in ((Outcome(name), count) for name, count in result.outcomes.items()):
         style = OUTCOME_STYLES[outcome]
         bar = "█" * max(1, round(_BAR * count / most))
-        meaning = (
-            "no editable file was changed" if result.agent and outcome is Outcome.NO_CODE else OUTCOME_MEANINGS[outcome]
-        )
+        meaning = NO_CHANGE if result.agent and outcome is Outcome.NO_CODE else OUTCOME_MEANINGS[outcome]
         table.add_row(Text(outcome.value, style), str(count), Text(bar, style), meaning)
     return table
 
@@ -302,7 +322,7 @@ def format_seconds(seconds: float) -> str:
 
 
 def hardware_in_words(hardware: Hardware) -> Iterator[Text]:
-    """Memory and energy use, with notes on them."""
+    """Memory and energy use as far as they were measured, with notes on them."""
     memory = []
     if hardware.gpu_peak_memory_gb is not None:
         memory.append(f"{hardware.gpu_peak_memory_gb:.1f} GB of the GPU")
@@ -312,8 +332,6 @@ def hardware_in_words(hardware: Hardware) -> Iterator[Text]:
         yield Text(f"memory: at most {', '.join(memory)}")
     if hardware.energy_wh is not None:
         yield Text(f"energy: {', '.join(_energy(hardware))}")
-    else:
-        yield Text(f"energy: not known; {hardware.reasons.get('energy_wh', 'it was not measured')}", "dim")
     for note in hardware.notes:
         yield Text(f"note: {note}", "dim")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from halo_forge.report.numbers import format_bound
 from halo_forge.result import FeedbackGain, MeanTokens, Result
 
 
@@ -37,7 +38,7 @@ def _verdict(tries: int, gain: FeedbackGain, after: float) -> str:
     claim = "The data does not show whether feedback helps more than asking again"
     if low > 0 or high < 0:
         claim = f"Feedback helps {'more' if low > 0 else 'less'} than asking again"
-    return f"{claim}: {numbers} ({_points(low)} to {_points(high)}). {rates}."
+    return f"{claim}: {numbers} ({format_bound(low)} to {format_bound(high)}). {rates}."
 
 
 def _points(value: float) -> str:

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from halo_forge.project import NO_CHANGE
 from halo_forge.result import CommonFailure
 from halo_forge.types import FinishReason, Outcome, Problem, Sample, Verdict
 
@@ -81,7 +82,7 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
         yield "the prompt does not fit the model", "take a model with a longer context, or a shorter prompt"
     if sample.episode is not None and outcome is Outcome.NO_CODE:
         yield (
-            "the agent changed no editable file",
+            NO_CHANGE,
             "read some episodes in the HTML report; without an agent program, try another --agent-format",
         )
     if not sample.text or sample.text.isspace():

@@ -66,6 +66,8 @@ class Settings(BaseModel):
         except ValidationError as error:
             first = error.errors()[0]
             name, why = str(first["loc"][0]), first["msg"].replace("Input should be", "give")
+            if any(one["type"] == "path_type" and one["loc"][0] == name for one in error.errors()):
+                why = "give the path of a file with one id on each line" if name == "only" else "give a path"
             if first["type"] == "missing":
                 raise UserError(f"{option(name)} is missing") from None
             raise UserError(f"{option(name)} {given[name]!r:.60}: {why}") from None

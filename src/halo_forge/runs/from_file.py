@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import threading
 from collections.abc import Iterable, Iterator
 from functools import cached_property
@@ -28,6 +29,21 @@ from halo_forge.store.files import store_errors
 from halo_forge.store.identity import read_identity
 from halo_forge.store.resume import OnVerdict, peek
 from halo_forge.types import JSONObject
+
+_SAMPLES = ".samples.jsonl"
+
+
+def _model_of_run(samples: Path) -> str | None:
+    """The name of the model, if `samples` is the file of a run whose result or settings are beside it."""
+    if not samples.name.endswith(_SAMPLES):
+        return None
+    for suffix in (".json", ".run.json"):
+        beside = samples.with_name(samples.name.removesuffix(_SAMPLES) + suffix)
+        with contextlib.suppress(OSError, ValueError, RecursionError):
+            match json.loads(beside.read_bytes()) if beside.is_file() else None:
+                case {"run": {"model": {"name": str(name)}}} | {"model": {"name": str(name)}}:
+                    return name
+    return None
 
 
 class FromFile:
@@ -137,8 +153,8 @@ class FromFile:
         return judged
 
     def description(self, store: RunStore) -> JSONObject:
-        """The model's description for the result. That is the file's name, and the name that predictions give."""
-        described = {"name": Path(self._path).name}
+        """The model's description for the result. It has a name, and the name that predictions give."""
+        described = {"name": _model_of_run(Path(self._path)) or Path(self._path).name}
         if given := next(iter(self.model_names.values()), None):
             described[MODEL_KEY] = given
         return described

@@ -35,7 +35,7 @@ def half_width(problems: int) -> float | None:
 def smallest_difference(problems: int, samples: int, alpha: float = ALPHA) -> float | None:
     """The true difference that the paired test finds in 80% of the runs; ``None`` if it would not find any.
 
-    This is `halo_forge.comparison.statistics.Difference.smallest_gap` with an assumed variance. Quantiles of t and a
+    This is `halo_forge.comparison.power.Power.smallest_gap` with an assumed variance. Quantiles of t and a
     continuity correction of one sample keep it right for few problems, where the exact test is coarse.
     """
     if 2 * 0.5**problems > alpha:  # the p-value if one model wins every problem

@@ -20,6 +20,7 @@ from halo_forge.cli.options import (
     SamplingOptions,
 )
 from halo_forge.cli.verbs import benchmark, decide, export, from_repo, serve, tools, training
+from halo_forge.errors import UserError
 from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE, DecideSettings
 from halo_forge.exporting.spec import ExportSettings
 from halo_forge.from_repo.spec import NOT_FOR_FROM_REPO, FromRepoSettings
@@ -90,6 +91,28 @@ def test_the_help_has_the_common_options_first_and_plain_defaults(command: str) 
     assert headings[0] == "Common options"
     assert set(headings[1:]) == {group.HEADING for group in COMMANDS[command][1]}
     assert "[default: (" not in " ".join(text.split())
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_the_short_help_has_only_the_common_options_and_all_that_are_required(command: str) -> None:
+    text = CliRunner().invoke(app, [*command.split(), "-h"]).output
+    assert text.rstrip().endswith("Show all options.")
+    assert help_of(command).startswith(text)
+    assert text.count("[required]") == help_of(command).count("[required]")
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("run --model x", "halo-forge benchmark run"),
+        ("train", "halo-forge sft train, or halo-forge raft train"),
+        ("benchmark doctor", "halo-forge doctor"),
+        ("data pull", "halo-forge models pull"),
+    ],
+)
+def test_a_command_of_another_group_is_pointed_to(typed: str, meant: str) -> None:
+    with pytest.raises(UserError, match=f"did you mean: {meant}$"):
+        app(typed.split(), standalone_mode=False)
 
 
 @pytest.mark.parametrize(

@@ -12,8 +12,9 @@ import numpy as np
 import pytest
 
 from halo_forge.comparison.build import build_comparison
+from halo_forge.comparison.types import Pair
 from halo_forge.metrics import mean_pass_at_k
-from support.comparing import result
+from support.comparing import discordant, result
 
 ALPHA, BETA = 0.6, 0.9
 RUNS = 800
@@ -59,3 +60,32 @@ def test_a_real_difference_is_found() -> None:
         b = [(10, int(c)) for c in rng.binomial(10, np.minimum(1, rate + 0.1))]
         found += bool(build_comparison([result("a", a), result("b", b)], "a", [1]).pairs[0].distinguishable)
     assert found >= 45
+
+
+def pairs_with_gain(share: float, problems: int, samples: int, runs: int) -> list[Pair]:
+    """Comparisons in which the baseline fails every problem, and the other model solves a share of them."""
+    rng = np.random.default_rng(problems)
+    base = result("base", [(samples, 0)] * problems)
+    drawn = ([(samples, samples * int(gained)) for gained in rng.random(problems) < share] for _ in range(runs))
+    return [build_comparison([base, result("new", counts)], "base", [1]).pairs[0] for counts in drawn]
+
+
+def test_the_interval_covers_a_gain_on_few_problems() -> None:
+    """The t interval alone covers it in 88% of these runs."""
+    pairs = pairs_with_gain(0.04, 100, 1, 300)
+    assert np.mean([(pair.low or 0) <= 0.04 <= (pair.high or 0) for pair in pairs]) >= 0.95
+
+
+@pytest.mark.parametrize("problems", [12, 30])
+def test_a_gap_that_is_called_detectable_is_detected_four_times_in_five(problems: int) -> None:
+    stated = [pair.smallest_gap for pair in pairs_with_gain(6 / problems, problems, 1, 40) if pair.smallest_gap]
+    found = pairs_with_gain(float(np.median(stated)), problems, 1, 150)
+    assert np.mean([pair.distinguishable for pair in found]) >= 0.75
+
+
+def test_the_problems_that_are_asked_for_detect_the_gap_four_times_in_five() -> None:
+    new, base = discordant(3, 0, 27)
+    (pair,) = build_comparison([result("base", base), result("new", new)], "base", [1]).pairs
+    assert pair.problems_needed is not None
+    found = pairs_with_gain(0.1, pair.problems_needed, 1, 150)
+    assert 0.75 <= np.mean([one.distinguishable for one in found]) <= 0.97

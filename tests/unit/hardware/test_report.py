@@ -83,12 +83,13 @@ def test_with_gpus_and_processors() -> None:
     assert line.startswith("energy: 8.234 Wh, GPU 7.234 Wh at 217.0 W, CPUs 1 Wh at 30.0 W, 8.23 Wh a solved")
 
 
-def test_energy_that_is_not_known_is_said() -> None:
+def test_energy_that_is_not_known_has_its_reason_only_in_the_file() -> None:
     recording, _ = Recording.of("two_gpus.jsonl")
     for moment in recording.moments[60:]:
         moment["gpus"][0] = {name: {"error": "GPU is lost"} for name in moment["gpus"][0]}
-    (line,) = (line for line in shown(report(recording.played())) if line.startswith("energy:"))
-    assert line.startswith("energy: not known; NVIDIA RTX A: energy is known for ")
+    found = report(recording.played())
+    assert not any(line.startswith("energy:") for line in shown(found))
+    assert as_json(found)["reasons"]["energy_wh"].startswith("NVIDIA RTX A: energy is known for ")
 
 
 @pytest.mark.slow

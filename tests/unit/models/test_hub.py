@@ -70,7 +70,7 @@ def test_a_connection_that_stays_lost(trouble: Trouble) -> None:
     ("status", "headers", "said"),
     [
         (401, {"X-Error-Message": "Invalid credentials in Authorization header"}, "refuses your token"),
-        (401, {"X-Error-Code": "RepoNotFound"}, "has no model 'org/tiny' (or you have no access)"),
+        (401, {"X-Error-Code": "RepoNotFound"}, "no model directory 'org/tiny', and the hub has no model 'org/tiny'"),
         (403, {"X-Error-Code": "GatedRepo"}, "requires you to accept its licence"),
         (403, {"X-Error-Message": "the token may not read it"}, "refuses your token"),
         (404, {"X-Error-Code": "RepoNotFound"}, "has no model 'org/tiny'"),

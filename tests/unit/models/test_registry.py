@@ -49,6 +49,11 @@ def test_a_misspelt_file(tmp_path: Path) -> None:
     assert said.startswith(f"there is no file '{tmp_path}/tiny-q5.gguf' (did you mean '{tmp_path}/tiny-q4.gguf'?)")
 
 
+@pytest.mark.parametrize("model", ["./tuned", "models/raft/cycle_5", "tuned/", "/nowhere/tuned"])
+def test_a_missing_directory_is_called_that(model: str) -> None:
+    assert complaint(model).startswith(f"there is no model directory '{model}'")
+
+
 def test_a_directory_with_a_gguf_in_it(tmp_path: Path) -> None:
     assert "directory" in complaint(str(tmp_path))
     (tmp_path / "tiny.gguf").write_bytes(b"")

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import io
+from pathlib import Path
 
 import pytest
 from rich.console import Console
 
-from halo_forge.comparison.build import build_comparison
+from halo_forge.comparison import Requirement, Rule, compare
+from halo_forge.comparison.build import build_comparison, with_gate
 from halo_forge.comparison.types import Comparison
+from halo_forge.report.comparison_formats import to_latex, to_markdown
 from halo_forge.report.comparison_terminal import render
-from halo_forge.report.comparison_text import format_bound, format_p, format_points, headline, sentence
-from support.comparing import changed, discordant, result
+from halo_forge.report.comparison_text import format_p, format_points, headline, sentence
+from halo_forge.report.numbers import format_bound
+from support.comparing import changed, discordant, result, write_result
 
 
 def shown(comparison: Comparison, width: int) -> list[str]:
@@ -90,22 +94,70 @@ def test_of_equals_none_is_the_best() -> None:
 
 def test_points() -> None:
     assert [format_points(value) for value in (0.0314, -0.02, 0.0, -0.0001)] == ["+3.1", "-2.0", "+0.0", "+0.0"]
-    assert [format_bound(value) for value in (-1e-9, -1e-17, 0.0314)] == ["-0.0", "+0.0", "+3.1"]
+    assert [format_bound(value) for value in (-1e-9, -1e-17, 1e-9, 0.0314)] == ["-0.0", "0.0", "+0.0", "+3.1"]
 
 
-def test_sentences_of_special_pairs() -> None:
-    a, b = discordant(4, 0, 0)
+@pytest.mark.parametrize(
+    ("a", "b", "says"),
+    [
+        (
+            [(20, c) for c in (18, 12, 19, 10, 18)],
+            [(20, c) for c in (6, 5, 7, 4, 7)],
+            "+48.0 pts, 95% CI [-29.9, +76.0], paired p = 0.062. Not distinguishable. "
+            "5 problems are too few: a verdict needs at least 6.",
+        ),
+        (
+            *discordant(1, 0, 0),
+            "+100.0 pts, no interval (a single problem), paired p = 1. Not distinguishable. "
+            "One problem says nothing about others.",
+        ),
+        (*discordant(0, 0, 20), "Not distinguishable. Every problem scores the same with both."),
+        (
+            *discordant(4, 0, 96),
+            "Only 4 problems differ, and a verdict needs 6; a true gap of 4.0 would need about 240 problems.",
+        ),
+        (
+            *discordant(4, 2, 0),
+            "6 problems are too few to detect any gap reliably; a true gap of 33.3 would need about",
+        ),
+        (
+            [(20, 1)] * 5 + [(20, 20)],
+            [(20, 0)] * 6,
+            "0.031. Not distinguishable. The p-value is small, but a verdict also needs an interval that excludes 0.",
+        ),
+    ],
+)
+def test_sentences_of_special_pairs(a: list[tuple[int, int]], b: list[tuple[int, int]], says: str) -> None:
     (pair,) = build_comparison([result("b", b), result("a", a)], "b", [1]).pairs
-    assert sentence(pair, 1) == (
-        "a - b: +100.0 pts, 95% CI [-5.4, +100.0], paired p = 0.12. Not distinguishable. "
-        "Every problem differs by the same amount, so this run cannot say how many would be needed."
+    assert says in sentence(pair, 1)
+
+
+def test_a_gate_states_each_finding_once_above_columns_that_have_values() -> None:
+    better, base = discordant(30, 10, 124)
+    results = [result("base", base), result("better", better), result("same", base)]
+    comparison = with_gate(build_comparison(results, "base", [1]), Rule(Requirement.NO_WORSE, 3))
+    lines = shown(comparison, 300)
+    assert [line.partition(":")[0] for line in lines if " pts" in line] == ["PASSED", "PASSED"]
+    assert [line.split() for line in lines if line.startswith("model ")] == [["model", "pass@1"]]
+    for text in (to_markdown(comparison), to_latex(comparison)):
+        assert (text.count("+12.2"), text.count("n/a"), text.count("istinguishable")) == (1, 0, 0)
+
+
+def test_a_categorys_difference_is_against_the_baseline_wherever_that_was_named(tmp_path: Path) -> None:
+    files = [write_result(tmp_path / f"{name}.json", [(4, c)] * 4) for name, c in (("new", 3), ("old", 1))]
+    comparison = compare(files, baseline="old")
+    assert isinstance(comparison, Comparison)
+    assert [line.split()[-2] for line in shown(comparison, 200) if line.startswith("math")] == ["+50.0"]
+
+
+def test_notes_show_no_hashes_of_prompts() -> None:
+    def notes(*agents: dict[str, str]) -> tuple[str, ...]:
+        results = [result(f"r{i}", [(1, 1)], {"sampling": {"agent": agent}}) for i, agent in enumerate(agents)]
+        return build_comparison(results, "r0", [1]).remarks
+
+    assert notes({"prompts": "12ab"}, {"prompts": "34cd"}) == (
+        "the agent's prompts: not the same in r0.json and r1.json",
     )
-    (pair,) = build_comparison([result("b", b[:1]), result("a", a[:1])], "b", [1]).pairs
-    assert sentence(pair, 1) == (
-        "a - b: +100.0 pts, no interval (a single problem), paired p = 1. Not distinguishable. "
-        "One problem says nothing about others."
+    assert notes({"prompts": "12ab", "program": "pi"}, {"prompts": "34cd", "program": "aider"}) == (
+        "the agent's program: pi in r0.json, aider in r1.json",
     )
-    (pair,) = build_comparison([result("b", b), result("a", b)], "b", [1]).pairs
-    assert "Every problem scores the same with both" in sentence(pair, 1)
-    (pair,) = build_comparison([result("b", [(2, 0), (2, 1)]), result("a", [(2, 2), (2, 1)])], "b", [1]).pairs
-    assert "2 problems are too few to detect any gap reliably; a true gap of 50.0 would need about" in sentence(pair, 1)

@@ -120,6 +120,8 @@ def test_unknown_facts_and_unjudged_episodes_are_not_counted() -> None:
 @pytest.mark.slow
 def test_the_terminal_counts_them_and_does_without_the_samples(tmp_path: Path) -> None:
     def model(messages: list[dict[str, str]]) -> str:
+        if "[c]" in messages[1]["content"] and len(messages) < 8:
+            return "```bash\ntrue\n```"
         return f"```bash\n{FIX}\n```" if len(messages) == 2 and "[a]" in messages[1]["content"] else "Done."
 
     def printed() -> list[str]:
@@ -128,8 +130,10 @@ def test_the_terminal_counts_them_and_does_without_the_samples(tmp_path: Path) -
             console.print(render(result))
         return [" ".join(line.split()) for line in captured.get().splitlines()]
 
-    result = hf.run(model, [project("a"), project("b")], agent=True, output=tmp_path / "r.json")
-    assert any(line.startswith("changed nothing 1 of 1 0 of 1") for line in printed())
+    result = hf.run(model, [project(name) for name in "abc"], agent=True, output=tmp_path / "r.json")
+    assert any(line.startswith("repeated itself 1 of 2 0 of 1") for line in printed())
+    (unchanged,) = (line for line in printed() if "changed" in line)
+    assert unchanged.startswith("no_code 2 ")
     (tmp_path / "r.samples.jsonl").unlink()
     assert not any("why it failed" in line for line in printed())
 

@@ -57,7 +57,19 @@ Exit status: 0 every sample was judged, 2 a mistake in the command or its files,
 class RunOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions, JudgingOptions, OutputOptions):
     """The options of ``benchmark run``."""
 
-    COMMON = ("model", "prompts", "samples", "limit", "max_tokens", "output", "html", "config", "dry_run")
+    COMMON = (
+        "model",
+        "prompts",
+        "samples",
+        "greedy",
+        "limit",
+        "max_tokens",
+        "agent",
+        "output",
+        "html",
+        "config",
+        "dry_run",
+    )
 
     context: typer.Context
     config: Annotated[

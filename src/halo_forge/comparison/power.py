@@ -1,0 +1,70 @@
+"""Says what a paired comparison can detect: the smallest gap, and the problems that the observed gap would need.
+
+The textbook's 2.80 standard errors (E. Miller, Adding Error Bars to Evals, 2024, arXiv:2411.00640) assume a normal
+statistic of known variance. With ten problems, the exact test finds such a gap in only 34% to 67% of runs. So this
+module uses quantiles of t and a continuity correction, and states no gap if too few problems differ for any test.
+
+`gaps` holds each problem's difference in pass@k, and `alpha` is the level of the two-sided test.
+"""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_left
+from collections.abc import Sequence
+from dataclasses import dataclass
+from statistics import fmean
+
+_POWER = 0.8
+_ROUNDING = 1e-12  # differences up to this are rounding errors
+_MOST_PROBLEMS = 10**10
+
+
+@dataclass(frozen=True, slots=True)
+class Power:
+    """What the problems of a comparison can detect in 80% of runs. Both values are ``None`` if all gaps are equal.
+
+    Attributes:
+        smallest_gap: the smallest true difference; also ``None`` if too few problems differ, or it would exceed 1.
+        problems_needed: the total number of problems for a true difference of the observed size; ``None`` if that is 0.
+    """
+
+    smallest_gap: float | None
+    problems_needed: int | None
+
+
+def differing(gaps: Sequence[float]) -> int:
+    """The number of problems on which two results differ. The sign-flip test ignores all others."""
+    return sum(abs(gap) > _ROUNDING for gap in gaps)
+
+
+def fewest_differing(alpha: float) -> int:
+    """How many problems have to differ for the sign-flip test to be significant if one result wins them all."""
+    return math.ceil(math.log2(2 / alpha))
+
+
+def power(gaps: Sequence[float], alpha: float, *, is_detected: bool) -> Power:
+    """What a test of these `gaps` can detect. `is_detected` says whether it has found their mean significant."""
+    if max(gaps) - min(gaps) <= _ROUNDING:  # the variance is unknown
+        return Power(None, None)
+    from scipy.special import betaincinv, stdtrit
+
+    problems, mean = len(gaps), fmean(gaps)
+    deviation = math.sqrt(math.fsum((gap - mean) ** 2 for gap in gaps) / (problems - 1))
+    # The exact test is coarse: it moves by one problem's typical difference at a time.
+    step = math.fsum(gap**2 for gap in gaps) / math.fsum(map(abs, gaps))
+    fewest = fewest_differing(alpha)
+
+    def detectable(count: int) -> float:
+        error = deviation / math.sqrt(count)
+        significant = float(stdtrit(count - 1, 1 - alpha / 2)) * error + step / count
+        if not is_detected and count == problems:  # the test itself has shown that this much is not enough
+            significant = max(significant, abs(mean))
+        # If this share of all problems differs, at least `fewest` of the chosen ones do in 80% of runs.
+        share = float(betaincinv(fewest, count - fewest + 1, _POWER))
+        return max(significant + float(stdtrit(count - 1, _POWER)) * error, step * share)
+
+    counts = range(fewest if is_detected else max(fewest, problems + 1), _MOST_PROBLEMS)
+    index = bisect_left(counts, True, key=lambda count: detectable(count) <= abs(mean))
+    smallest = detectable(problems) if differing(gaps) >= fewest else math.inf
+    return Power(smallest if smallest <= 1 else None, counts[index] if index < len(counts) else None)
