@@ -33,7 +33,7 @@ class _Recorder:
         return contextlib.nullcontext()
 
     def write_dl(self, records: Iterable[Record], **layout: int) -> None:
-        self.records += [record for record in records if record[0] != "-h, --help"]
+        self.records += [record for record in records if record[0] not in ("-h, --help", "-h", "--help")]
 
 
 def page() -> str:
