@@ -1,7 +1,7 @@
 """Trains a model of 0.1M parameters as an agent, with TRL's ``GRPOTrainer`` and `Environment.for_trl`.
 
-The model is first taught four commands for each of two projects, equally often. One of them is the project's fix, and
-another is the other project's. So a reward above a half needs a choice that depends on the task.
+The model is first taught four commands for each of two projects, equally often. They differ only in a factor, and each
+project needs another one. So chance is a reward of a quarter, and more than a half needs a choice for each task.
 """
 
 from __future__ import annotations
@@ -18,20 +18,24 @@ from trl import GRPOConfig, GRPOTrainer
 from trl.chat_template_utils import qwen2_5_chat_template
 
 import halo_forge as hf
-from support.agents import FIX, project
+from support.agents import project
 
-_CHECK = 'from twice import twice\nprint("1..1")\nprint("ok" if twice(5) == 15 else "not ok", "1 - doubles")\n'
-PROBLEMS = [
-    project("double"),
-    project("triple", files={"twice.py": "def twice(n):\n    return n - n + 1\n", "check.py": _CHECK}),
-]
-COMMANDS = (FIX, FIX.replace("2", "3"), "cat twice.py", "rm twice.py")
+_CHECK = 'from twice import twice\nprint("1..1")\nprint("ok" if twice(5) == 5 * %d else "not ok", "1 - doubles")\n'
+
+
+def _project(name: str, factor: int) -> dict[str, Any]:
+    files = {"twice.py": f"def twice(n):\n    return {name} * n\n", "fill.sh": 'sed -i "s/$1/$2/" twice.py\n'}
+    return project(name, files=files | {"check.py": _CHECK % factor})
+
+
+PROBLEMS = [_project("double", 2), _project("triple", 3)]
+_FACTORS = (2, 3, 4, 5)
 _MARKS = ["<|endoftext|>", "<|im_start|>", "<|im_end|>"]
 
 
 def taught_model(environment: hf.Environment) -> tuple[Any, Any]:
-    """A model that calls the tool with one of `COMMANDS` and then ends its turn, and its tokenizer."""
-    chats = [_chat(environment, name, command) for name in environment.problem_ids for command in COMMANDS]
+    """A model that calls the tool with one of the factors and then ends its turn, and its tokenizer."""
+    chats = [_chat(environment, name, factor) for name in environment.problem_ids for factor in _FACTORS]
     render = transformers.utils.chat_template_utils.render_jinja_template
     texts = render(chats, tools=environment.tools, chat_template=qwen2_5_chat_template)[0]
     words = tokenizers.ByteLevelBPETokenizer()
@@ -57,7 +61,8 @@ def taught_model(environment: hf.Environment) -> tuple[Any, Any]:
     return model, tokenizer
 
 
-def _chat(environment: hf.Environment, problem_id: str, command: str) -> list[dict[str, Any]]:
+def _chat(environment: hf.Environment, problem_id: str, factor: int) -> list[dict[str, Any]]:
+    command = f"sh fill.sh {problem_id} {factor}"
     call = {"type": "function", "function": {"name": "bash", "arguments": {"command": command}}}
     with environment.open(problem_id) as episode:
         told = {"role": "tool", "content": episode.run(command)}
