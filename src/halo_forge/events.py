@@ -131,6 +131,12 @@ def waiting(listener: Listener, title: str, total_bytes: int | None = None) -> I
         listener(Done())
 
 
+def with_clock(activity: str, seconds: float) -> str:
+    """An activity with how long it has taken, such as ``installing shapes … 2:05``."""
+    minutes, rest = divmod(int(seconds), 60)
+    return f"{activity} … {minutes}:{rest:02}"
+
+
 def without_plans(listener: Listener) -> Listener:
     """A listener for the single runs of a command that has shown the plan of all of them."""
     return lambda event: None if isinstance(event, Planned) else listener(event)

@@ -158,8 +158,8 @@ def test_only_instances_with_a_prediction_are_set_up(halo: CommandLine, machine:
     plan = halo(*SCORE, "--dry-run", env=env)
     assert (plan.status, plan.err) == (0, "")
     assert "1 sample to judge" in plan.out
-    assert "1 environment for 1 instance (about 1 min)" in plan.out
-    assert "1 instance to install and check (about 1 min)" in plan.out
+    assert "1 environment for 1 instance (about 14 s of CPU time): about 206 MB" in plan.out
+    assert "1 instance to install and check (about 15 s of CPU time, then 3 s for each verdict)" in plan.out
     assert not [*halo.directory.glob("r.*"), *halo.directory.glob("cache/*/swe-bench/*")]
 
     halo.write("preds.jsonl", *(prediction("", number) for number in (2, 3, 4)))
@@ -181,6 +181,20 @@ def test_a_test_that_does_not_exist_is_the_records_fault(halo: CommandLine, mach
     for verdict in (first, third):
         first_line = verdict["detail"].partition("\n")[0]
         assert first_line.endswith("which is never run; did you mean 'tests/test_shapes.py::test_long'?")
+
+
+def test_a_failed_check_names_what_the_tests_lacked(halo: CommandLine, machine: Machine) -> None:
+    shapes = machine.shapes
+    offline = f"import errno, os\n{BUG.splitlines()[0]}\n    raise OSError(os.strerror(errno.ENETUNREACH))\n"
+    optional = "import pytest\npytest.importorskip('pint')\n"
+    skipping = shapes.record(2, patch=shapes.patch({SOURCE: FIXED, "tests/test_more.py": optional}))
+    skipping["eval_script"] = skipping["eval_script"].replace("/testbed/tests/test_shapes.py", "tests")
+    skipping["PASS_TO_PASS"] = ["tests/test_more.py::test_units"]
+    halo.write("set.jsonl", shapes.record(1, patch=shapes.patch({SOURCE: offline})), skipping)
+    answer = halo("data", "prepare", "set.jsonl", "--python", machine.python, env=machine.env)
+    first, second = answer.out.splitlines()
+    assert first.endswith("; the tests have no network here, and their log says 'Network is unreachable'")
+    assert second.endswith("::test_units' did not run; the log says that these were not found: pint")
 
 
 def test_predictions_keep_their_models_and_missing_ones_are_counted(halo: CommandLine, machine: Machine) -> None:
@@ -336,6 +350,7 @@ def test_an_environment_is_built_once_despite_kills_and_a_second_run(halo: Comma
     answer = halo(*SCORE, env=env)
     assert answer.status == 0, answer.err
     assert "building" not in answer.err
+    assert "setting up" not in answer.err
     assert [line["outcome"] for line in verdicts(halo)] == ["accepted"] * 5 + ["wrong_answer"]
     assert "python 3.9.20, 6 pins, build 1" in halo.json("r.json")["run"]["tools"].values()
     assert len(list(cache.glob("environment-*"))) == len(list(cache.glob("instance-*"))) == 1

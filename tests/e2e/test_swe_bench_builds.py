@@ -18,13 +18,13 @@ from e2e.test_cluster import judge_server
 from e2e.test_swe_bench import SCORE, verdicts
 from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.swe_bench.checkout import Tools
-from halo_forge.tasks.swe_bench.environments import Environment
-from halo_forge.tasks.swe_bench.recipes import Pins
+from halo_forge.tasks.swe_bench.environments import LEFT_OUT_FILE, Environment
+from halo_forge.tasks.swe_bench.recipes import Pins, read_pins
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages
 from halo_forge.verifiers.config import JudgeConfig
 from support.agents import scripted
 from support.https import FileServer, serving_files
-from support.instances import REPOSITORY, Shapes, commit_files, commit_submodule, prediction
+from support.instances import BUG, FIXED, REPOSITORY, Shapes, commit_files, commit_submodule, prediction
 from support.serving import serving
 
 pytestmark = pytest.mark.slow
@@ -51,6 +51,22 @@ touch ../started
 python -m pip install --no-build-isolation -e .
 python -c 'import shapes; assert shapes.area(3, 4) == 12' && echo PASSED area
 [ area.so -nt ../started ] && echo FAILED compiled_once || echo PASSED compiled_once
+"""
+SUBTESTS = """\
+import unittest, shapes
+
+class Area(unittest.TestCase):
+    def test_a(self):
+        with self.subTest("wide", width=3):
+            self.assertEqual(shapes.area(3, 1), 3)
+
+    def test_b(self):
+        pass
+
+    def test_c(self):
+        "Has a docstring."
+        with self.subTest():
+            1 / (shapes.area(1, 1) - 2)
 """
 
 
@@ -128,6 +144,43 @@ def test_a_build_gets_its_sources_and_is_repeated_only_for_a_change_to_them(
     assert "the task does not let them be changed: helpers/flags.py" in sample["detail"]
     (call,) = sample["episode"]["steps"][0]["calls"]
     assert call["output"] == "exit status 0\n__OPTIMIZE__\n"  # the macro is not defined
+
+
+def test_plain_pip_installs_and_failures_get_their_real_causes(halo: CommandLine, server: FileServer) -> None:
+    clones = halo.directory / "clones"
+    setup = "import setuptools\nsetuptools.setup(name='shapes', package_dir={'': 'src'}, py_modules=['shapes'])\n"
+    files = {"setup.py": setup, "src/shapes.py": BUG, "checks.py": SUBTESTS}
+    shapes = Shapes(clones, commit_files(clones / REPOSITORY, files))
+    record = record_of(shapes, shapes.patch({"src/shapes.py": FIXED})) | {
+        "eval_script": "pip install --no-build-isolation -e .\npython -m unittest -v checks\n",
+        "log_parser": "parse_log_django",
+        "FAIL_TO_PASS": ["test_a (checks.Area)", "Has a docstring."],
+        "PASS_TO_PASS": ["test_b (checks.Area)"],
+    }
+    halo.write(
+        "set.jsonl", record, record | {"instance_id": "acme__shapes-2", "PASS_TO_PASS": ["test_d (checks.Area)"]}
+    )
+    halo.write("preds.jsonl", prediction(record["patch"]), prediction(shapes.patch({"a": ""})), prediction("", 2))
+    left_out = Environment(Pins(PYTHON)).directory / LEFT_OUT_FILE
+    left_out.write_text('["pint==0.24"]')  # only SWE-bench's own pins can be left out
+    try:
+        halo(*SCORE, env={"HALO_FORGE_REPOS": str(clones)})
+    finally:
+        left_out.write_text("[]")
+    right, wrong, unjudged = verdicts(halo)
+    assert (right["outcome"], wrong["outcome"], wrong["tests_passed"]) == ("accepted", "wrong_answer", 1)
+    assert "test_a (checks.Area): failed\n\nHas a docstring.: failed\n" in wrong["detail"]
+    cause = unjudged["detail"].partition("\n")[0]
+    assert cause.endswith("'test_d (checks.Area)' did not run; these packages could not be installed: pint==0.24")
+
+
+@pytest.mark.nightly
+def test_openblas_is_installed_where_the_pins_name_it(top: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(top))
+    environment = Environment(read_pins(f"dependencies: [python={PYTHON}, blas=1.0=openblas]", REPOSITORY))
+    environment.build(lambda: None)
+    assert list(environment.directory.glob("lib/libopenblas*"))
+    assert not list(environment.directory.glob("lib/libmkl*"))
 
 
 @pytest.mark.nightly

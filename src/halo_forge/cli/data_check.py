@@ -19,6 +19,7 @@ from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.verbs.tools import CheckOptions
 from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
 from halo_forge.problems import ProblemSet, load_problems
+from halo_forge.report.activities import Activities, ActivityColumn, activity_lines
 from halo_forge.report.progress import Display
 from halo_forge.report.terminal import plain_table
 from halo_forge.runs.inputs import read_ids
@@ -64,7 +65,7 @@ def check_set(options: CheckOptions) -> int:
         if options.fresh:
             judging.tasks.ignore_stored_checks()
         try:
-            with _progress(len(problems.problems)) as show:
+            with _progress(len(problems.problems), judging.tasks.activities) as show:
                 audits = audit_set(judging, files, show, cancel, with_mutants=options.mutants, fresh=options.fresh)
         except Cancelled:
             note("stopped; the same command resumes from here")
@@ -97,11 +98,11 @@ def _files(output: str | None, problems: ProblemSet) -> AuditFiles | None:
 
 
 @contextmanager
-def _progress(total: int) -> Iterator[Callable[[int, int], None]]:
+def _progress(total: int, activities: Activities) -> Iterator[Callable[[int, int], None]]:
     """A function that shows how many problems are done: as a bar on a terminal, otherwise as a line now and then."""
     console = err()
     columns = (bars.BarColumn(30), bars.MofNCompleteColumn(), "{task.description}", bars.TimeRemainingColumn())
-    bar = bars.Progress(*columns, console=console, transient=True)
+    bar = bars.Progress(*columns, ActivityColumn(activities), console=console, transient=True)
     task = bar.add_task("", total=total)
     line_at: float | None = None
 
@@ -120,7 +121,8 @@ def _progress(total: int) -> Iterator[Callable[[int, int], None]]:
             note(f"audited {done}/{total}, {flawed} with a finding")
 
     try:
-        yield show
+        with activity_lines(console, activities):
+            yield show
     finally:
         if console.is_terminal:
             bar.stop()

@@ -18,6 +18,7 @@ from halo_forge.dependencies import store
 from halo_forge.dependencies.store import Dependency
 from halo_forge.errors import Cancelled, JudgeError, ToolchainError, pluralise
 from halo_forge.problems import load_problems
+from halo_forge.report.activities import activity_lines
 from halo_forge.report.progress import Display
 from halo_forge.runs.dependencies import with_faults
 from halo_forge.runs.fields import Shard
@@ -50,7 +51,7 @@ def prepare_set(options: PrepareOptions) -> int:
         if options.fresh:
             opened.tasks.ignore_stored_checks()
         tasks, workers = opened.tasks, settings.worker_count
-        set_up = tasks.set_up(loaded.problems, Display(err()), workers=workers)
+        set_up = tasks.set_up(loaded.problems, Display(err()))
         problems, to_check = with_faults(loaded, set_up.faults).problems, set(set_up.installed_by_check)
         checked = _check([problem for problem in problems if problem.id in to_check], tasks, workers)
         others = [one for one in problems if one.id not in to_check and isinstance(tasks.of(one), NeedsSetUp)]
@@ -79,7 +80,7 @@ def _check(problems: Sequence[Problem], tasks: Tasks, workers: int) -> list[bool
         return problem.fault
 
     outcomes = []
-    with ThreadPoolExecutor(workers) as threads:
+    with activity_lines(err(), tasks.activities), ThreadPoolExecutor(workers) as threads:
         checks = [threads.submit(fault_of, problem) for problem in problems]
         for problem, check in zip(problems, checks, strict=True):
             with err().status("") as status:

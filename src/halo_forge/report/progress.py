@@ -15,7 +15,7 @@ from rich.table import Table
 from rich.text import Text
 
 from halo_forge.errors import pluralise
-from halo_forge.events import Counted, Done, Event, Finished, Note, Phase, Planned, Progress, Waiting
+from halo_forge.events import Counted, Done, Event, Finished, Note, Phase, Planned, Progress, Waiting, with_clock
 from halo_forge.report.plan_text import brief_lines
 from halo_forge.report.samples_terminal import playing_lines
 from halo_forge.report.terminal import OUTCOME_STYLES, format_interval, format_percent, format_seconds
@@ -142,8 +142,7 @@ class Display:
 
     def _waiting(self, event: Waiting) -> RenderableType:
         if event.total_bytes is None:
-            seconds = int(time.monotonic() - self._waiting_since)
-            return Text(f"{event.title} … {seconds // 60}:{seconds % 60:02}")
+            return Text(with_clock(event.title, time.monotonic() - self._waiting_since))
         if self._download is None:
             title = bars.TextColumn("{task.description}", markup=False)
             columns = (title, bars.BarColumn(_BAR), bars.DownloadColumn(), bars.TransferSpeedColumn())

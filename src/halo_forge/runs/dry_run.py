@@ -72,7 +72,7 @@ def _check_outputs(spec: RunSpec, output: Path) -> None:
 
 def _with_set_up(run: RunPlan, problems: Sequence[Problem], spec: RunSpec, judging: Judging) -> RunPlan:
     """`run` with what has to be downloaded and built to judge its `problems`, and with those that are left out."""
-    downloads = [] if spec.cluster is not None else judging.tasks.downloads(problems, judging.workers)
+    downloads = [] if spec.cluster is not None else judging.tasks.downloads(problems)
     return with_downloads(replace(run, warnings=(*_left_out(problems), *run.warnings)), downloads)
 
 

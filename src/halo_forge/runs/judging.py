@@ -165,7 +165,7 @@ def open_judging(
         workers = settings.worker_count
         builds = settings.cluster is None
         asked = [problem for problem in problems.problems if answered is None or problem.id in answered]
-        set_up = opened.tasks.set_up(asked, listener, workers=workers, builds=builds, dry_run=dry_run)
+        set_up = opened.tasks.set_up(asked, listener, builds=builds, dry_run=dry_run)
         problems = with_faults(problems, set_up.faults)
         versions = {**tools, **set_up.versions}
         judging = Judging(

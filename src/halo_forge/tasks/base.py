@@ -114,9 +114,7 @@ class NeedsSetUp:
         """
         return iter(())
 
-    def set_up(
-        self, problems: Sequence[Problem], listener: Listener, *, workers: int, builds: bool, dry_run: bool
-    ) -> SetUp:
+    def set_up(self, problems: Sequence[Problem], listener: Listener, *, builds: bool, dry_run: bool) -> SetUp:
         """Get ready to judge these problems. Raises `UserError` if the run cannot start.
 
         Args:
@@ -125,7 +123,7 @@ class NeedsSetUp:
         """
         return SetUp()
 
-    def downloads(self, problems: Sequence[Problem], workers: int) -> list[Download]:
+    def downloads(self, problems: Sequence[Problem]) -> list[Download]:
         """What has to be downloaded and built for these problems, by `set_up` or at their first use."""
         return []
 

@@ -73,28 +73,22 @@ class Tasks:
                     yield dependency
 
     def set_up(
-        self,
-        problems: Sequence[Problem],
-        listener: Listener,
-        *,
-        workers: int,
-        builds: bool = True,
-        dry_run: bool = False,
+        self, problems: Sequence[Problem], listener: Listener, *, builds: bool = True, dry_run: bool = False
     ) -> SetUp:
         """See `NeedsSetUp.set_up`."""
         faults: dict[str, str] = {}
         versions: dict[str, str] = {}
         installed_by_check: list[str] = []
         for task, own in self._needing_set_up(problems):
-            done = task.set_up(own, listener, workers=workers, builds=builds, dry_run=dry_run)
+            done = task.set_up(own, listener, builds=builds, dry_run=dry_run)
             faults |= done.faults
             versions |= done.versions
             installed_by_check += done.installed_by_check
         return SetUp(faults, versions, tuple(installed_by_check))
 
-    def downloads(self, problems: Sequence[Problem], workers: int) -> list[Download]:
+    def downloads(self, problems: Sequence[Problem]) -> list[Download]:
         """See `NeedsSetUp.downloads`."""
-        return [one for task, own in self._needing_set_up(problems) for one in task.downloads(own, workers)]
+        return [one for task, own in self._needing_set_up(problems) for one in task.downloads(own)]
 
     def activities(self) -> tuple[str, ...]:
         """See `NeedsSetUp.activities`."""

@@ -52,6 +52,28 @@ def test_only_a_test_that_passed_before_may_be_skipped(statuses: dict[str, Statu
     assert [test.name for test in logs.not_passed(INSTANCE, statuses)] == failed
 
 
+@pytest.mark.parametrize(
+    ("progress", "heading", "failed"),
+    [
+        ("a (m.C) ... b (m.C) ... ok", "FAIL: a (m.C) [wide] (x=1)", {"a (m.C)": FAILED}),
+        ("a (m.C) ... b (m.C) ... skipped 'why'", "ERROR: a (m.C) (x=1)", {"a (m.C)": FAILED}),
+        ("a (m.C) ... \n  a (m.C) (x=1) ... FAIL\nb (m.C) ... ok", "FAIL: a (m.C) (x=1)", {"a (m.C)": FAILED}),
+        (
+            "a (m.C) ... b (m.C) ... ",
+            "FAIL: a (m.C) (x=1)\nFAIL: b (m.C) (x=1)",
+            {"a (m.C)": FAILED, "b (m.C)": FAILED},
+        ),
+        # In these two, the official parser is wrong about the verdict, and still decides it.
+        ("a (m.C) ... ok\nother (m.C) ... b (m.C) ... ok", "FAIL: other (m.C) (x=1)", {"b (m.C)": Status.MISSING}),
+        ("b (m.C) ... ok\na (m.C) ... other (m.C) ... output\nok", "FAIL: a (m.C) (x=1)", {}),
+    ],
+)
+def test_a_test_whose_subtest_fails_has_failed(progress: str, heading: str, failed: dict[str, Status]) -> None:
+    instance = replace(INSTANCE, log_parser="parse_log_django", fail_to_pass=("a (m.C)",), pass_to_pass=("b (m.C)",))
+    statuses = logs.read_log(instance, f"{progress}\n======\n{heading}\n------\n")
+    assert {test.name: test.status for test in logs.not_passed(instance, statuses)} == failed
+
+
 def test_a_name_that_is_cut_off_stands_for_all_that_start_so() -> None:
     instance = replace(INSTANCE, fail_to_pass=("t[a",), pass_to_pass=())
     assert not logs.not_passed(instance, {"t[a b]": PASSED, "t[a c]": PASSED, "t[b]": FAILED})

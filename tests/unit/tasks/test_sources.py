@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.tasks.swe_bench import clones, sources
+from halo_forge.tasks.swe_bench import archives, clones
 from halo_forge.tasks.swe_bench.sources import Sources
 from support.https import FileServer, serving_files
 from support.instances import REPOSITORY, commit_files, commit_submodule
@@ -21,10 +21,10 @@ STORED = "downloads/lib-1.tar.gz"
 @pytest.fixture(autouse=True)
 def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[FileServer]:
     with serving_files(tmp_path) as served:
-        own = {"XDG_CACHE_HOME": str(tmp_path / "cache"), clones.VARIABLE: str(tmp_path), sources.VARIABLE: ""}
+        own = {"XDG_CACHE_HOME": str(tmp_path / "cache"), clones.VARIABLE: str(tmp_path), archives.VARIABLE: ""}
         for name, value in (served.env | own).items():
             monkeypatch.setenv(name, value)
-        monkeypatch.setattr(sources, "_WEB_ARCHIVE", f"https://{served.host}/copy/")
+        monkeypatch.setattr(archives, "_WEB_ARCHIVE", f"https://{served.host}/copy/")
         yield served
 
 
@@ -53,7 +53,10 @@ def test_an_archive_is_downloaded_once_with_https_from_the_first_mirror_that_has
     [
         (b"other sources", "no file of the commit has the SHA-256 of the download"),
         ("http://HOST/plain.tar.gz", "127.0.0.1 would be reached without HTTPS"),
-        (None, "answers with HTTP 404; put a copy into a directory, and set HALO_FORGE_SOURCES to that"),
+        (
+            None,
+            "answers with HTTP 404; put a copy of each archive into a directory, and set HALO_FORGE_SOURCES to that",
+        ),
     ],
 )
 def test_a_wrong_download_is_refused(tmp_path: Path, server: FileServer, served: bytes | str | None, says: str) -> None:
@@ -76,14 +79,14 @@ def test_the_web_archive_learns_only_public_urls(tmp_path: Path, server: FileSer
 def test_the_users_directory_replaces_downloads(
     tmp_path: Path, server: FileServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv(sources.VARIABLE, str(tmp_path))
+    monkeypatch.setenv(archives.VARIABLE, str(tmp_path))
     (tmp_path / "lib-1.tar.gz").write_bytes(ARCHIVE)
     (tmp_path / "changed.zip").write_bytes(b"")
     found = sources_of(tmp_path, PINNING)
     assert found.add_lacking(f"https://{server.host}/{name}" for name in ("lib-1.tar.gz", "changed.zip", "gone.tgz"))
     assert (found.files[STORED], server.requested) == (ARCHIVE, [])
-    assert found.failures[0].endswith(f"no file of the commit has the SHA-256 of {tmp_path}/changed.zip")
-    assert found.failures[1].endswith("No such file or directory; put a copy there, or unset HALO_FORGE_SOURCES")
+    assert f"no file of the commit has the SHA-256 of {tmp_path}/changed.zip;" in found.failures[0]
+    assert found.failures[1].endswith("directory; put a copy of each archive there, or unset HALO_FORGE_SOURCES")
 
 
 def test_nothing_is_downloaded_for_a_servers_client(tmp_path: Path, server: FileServer) -> None:

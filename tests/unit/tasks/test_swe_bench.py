@@ -18,6 +18,7 @@ from halo_forge.problems.samples import read_samples
 from halo_forge.project import Instance
 from halo_forge.results.swe_bench import has_official_image
 from halo_forge.tasks.swe_bench import cache, clones, recipes
+from halo_forge.tasks.swe_bench.environments import Environment, shortened
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages, conda_names
 from halo_forge.types import Language, Problem
 from support.instances import commit_files, prediction
@@ -85,6 +86,37 @@ def test_recipes_come_from_the_official_files() -> None:
     assert other_python.pins == without_lock.pins
     with pytest.raises(DependencyError, match=r"do not say how to install acme/shapes 2\.0; .* --python ENV"):
         recipes.recipe_of(replace(INSTANCE, version="2.0"), has_environment=False)
+
+
+@pytest.mark.parametrize(
+    ("pin", "blas"),
+    [
+        ("blas=1.0=openblas", "openblas"),
+        ("blas=1.0=mkl", "mkl"),
+        ("libblas=3.9.0=26_linux64_mkl", "mkl"),
+        ("libblas==3.9.0=31_h59b9bed_blis", "blis"),
+        ("blas=1.0", "openblas"),
+        ("numpy=1.19.2=py36_mkl", "openblas"),
+    ],
+)
+def test_the_build_string_chooses_the_blas(pin: str, blas: str) -> None:
+    assert recipes.read_pins(f"dependencies: [python=3.9, {pin}]", "a/b").blas == blas
+
+
+def test_environments_keep_the_names_of_earlier_releases_unless_their_blas_is_another() -> None:
+    usual, other = (
+        Environment(recipes.read_pins(f"dependencies: [python=3.9.20, blas=1.0={blas}]", "a/b"))
+        for blas in ("openblas", "mkl")
+    )
+    assert (usual.name, usual.directory.name) == ("environment fc84f793", "environment-python3.9-13da3c8d4876")
+    assert other.name != usual.name
+    assert other.directory != usual.directory
+
+
+def test_another_programs_line_is_not_cut_inside_a_url() -> None:
+    url = "https://example.invalid/a-library/a-library-1.0.tar.gz"
+    *words, mark = shortened(" ".join([url] * 20)).split()
+    assert (set(words), mark) == ({url}, "…")
 
 
 def test_system_packages_are_those_that_the_recipe_installs() -> None:

@@ -40,7 +40,7 @@ _LAYER_HOOK = (
 class _Solver:
     """Finds conda-forge's packages for as many pins as possible."""
 
-    def __init__(self, cut_off: datetime | None) -> None:
+    def __init__(self, cut_off: datetime | None, constraints: Sequence[str] = ()) -> None:
         self._packages = cache.root() / cache.CONDA_PACKAGES
         self._packages.mkdir(exist_ok=True)
         os.utime(self._packages)
@@ -49,6 +49,7 @@ class _Solver:
         self.records: list[rattler.RepoDataRecord] = []
         self._gateway = rattler.Gateway(cache_dir=self._packages / "index")
         self._cut_off = cut_off
+        self._constraints = constraints
 
     async def add(self, *specs: str) -> bool:
         """Require these packages too, if that can be solved. Returns whether it can."""
@@ -56,6 +57,7 @@ class _Solver:
             self.records = await rattler.solve(
                 [os.environ.get("HALO_FORGE_CONDA_CHANNEL") or "conda-forge"],
                 [*self.specs, *specs],
+                constraints=self._constraints,
                 gateway=self._gateway,
                 virtual_packages=rattler.VirtualPackage.detect(),
                 exclude_newer=self._cut_off,
@@ -81,7 +83,8 @@ class _Solver:
 async def _install_from_conda(environment: Environment, directory: Path) -> list[Pin]:
     """Install Python and what conda-forge has. Returns the Python packages that it lacks."""
     pins = environment.pins
-    solver = _Solver(environment.cut_off)
+    # A version alone does not say which BLAS is meant: for "blas==1.0", the solver would take MKL.
+    solver = _Solver(environment.cut_off, [f"{name} * *{pins.blas}" for name in ("blas", "libblas")])
     for version in (pins.python, environment.minor_version):
         if await solver.add(f"python {version}.*", "pip"):
             break

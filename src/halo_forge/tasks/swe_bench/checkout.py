@@ -24,7 +24,7 @@ from halo_forge.sandbox.environment import PATH, speedups_enabled
 from halo_forge.tasks.repository.originals import Originals
 from halo_forge.tasks.swe_bench import script
 from halo_forge.tasks.swe_bench.clones import Clone, Tick
-from halo_forge.tasks.swe_bench.environments import Environment
+from halo_forge.tasks.swe_bench.environments import Environment, shortened
 from halo_forge.tasks.swe_bench.recipes import Recipe
 from halo_forge.tasks.swe_bench.sources import Sources
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages
@@ -199,7 +199,7 @@ def _cause(execution: Execution) -> str:
     """The line of a failed installation that most likely names the cause. pip's own last lines never do."""
     output = (execution.stdout + execution.stderr).decode(errors="replace")
     causes = _CAUSE.findall(output)
-    return (causes[0] if causes else last_line(execution.stderr or execution.stdout))[:300]
+    return shortened(causes[0] if causes else last_line(execution.stderr or execution.stdout))
 
 
 def stored_archives(directory: Path, *, with_bytecode: bool) -> dict[str, bytes]:

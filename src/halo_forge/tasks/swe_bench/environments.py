@@ -10,6 +10,7 @@ import json
 import os
 import sys
 import tempfile
+import textwrap
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -25,11 +26,9 @@ LAYER_VARIABLE = "SWE_LAYER"  # enter.sh sets it
 NAME_PREFIX = "environment "
 LEFT_OUT_FILE = "left-out.json"
 _FORMAT = 1  # increase it when `build` makes something else of the same pins
+_LONGEST_LINE = 500  # characters
 _FROZEN = datetime(2025, 4, 1, tzinfo=UTC)  # SWE-bench's last images were built in March 2025
 _ONLY_MAIN_INDEX = {"PIP_EXTRA_INDEX_URL": " ", "PIP_FIND_LINKS": " "}  # pip applies no cut-off to local files
-# For the estimate before a build. Measured: Verified's environments of django, sphinx, sympy and xarray.
-_BASE_BYTES, _BYTES_PER_PACKAGE = 20e6, 3e6
-_BASE_S, _S_PER_PACKAGE = 10.0, 0.4
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +39,7 @@ class Environment:
 
     @property
     def directory(self) -> Path:
-        return cache.entry(f"environment-python{self.minor_version}", (_FORMAT, self.pins))
+        return cache.entry(f"environment-python{self.minor_version}", (_FORMAT, self.pins.key))
 
     @property
     def minor_version(self) -> str:
@@ -68,7 +67,7 @@ class Environment:
     @property
     def name(self) -> str:
         """Its key in a run's ``tools``."""
-        return f"{NAME_PREFIX}{short_digest(self.pins)}"
+        return f"{NAME_PREFIX}{short_digest(self.pins.key)}"
 
     @property
     def version(self) -> str:
@@ -83,10 +82,6 @@ class Environment:
     @property
     def is_built(self) -> bool:
         return cache.is_complete(self.directory)
-
-    def estimate(self) -> tuple[float, float]:
-        """The bytes and the seconds that building takes, roughly."""
-        return _BASE_BYTES + _BYTES_PER_PACKAGE * self.packages, _BASE_S + _S_PER_PACKAGE * self.packages
 
     def build(self, tick: Tick) -> None:
         """Build the environment unless it is built, and keep it in the cache while this process runs.
@@ -138,7 +133,12 @@ def build_in_child(directory: Path, packages: object, what: str, tick: Tick) -> 
     command = python_module("halo_forge.tasks.swe_bench.build", str(directory))
     done = run_child(command, tick, stdin=json.dumps(packages).encode())
     if done.returncode != 0:
-        raise DependencyError(f"{what} can't be built: {last_line(done.stderr)[:300]}")
+        raise DependencyError(f"{what} can't be built: {shortened(last_line(done.stderr))}")
+
+
+def shortened(line: str) -> str:
+    """Another program's line for a message. It is cut between words, so that no URL or path is left incomplete."""
+    return textwrap.shorten(line, _LONGEST_LINE, placeholder=" …", break_on_hyphens=False)
 
 
 def read_left_out(directory: Path) -> list[str]:

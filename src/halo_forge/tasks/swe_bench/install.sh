@@ -28,6 +28,10 @@ if [ -n "$python" ]; then
     mkdir -p "$site"
     printf 'home = %s\ninclude-system-site-packages = true\n' "${python%/*}" >../env/pyvenv.cfg
     for name in python python3 "python$minor"; do ln -s "$python" "../env/bin/$name"; done
+    # The built environment's own pip would not install into the layer.
+    for name in pip pip3 "pip$minor"; do
+        printf '#!/bin/sh\nexec "${0%%/*}/python" -m pip "$@"\n' >"../env/bin/$name" && chmod +x "../env/bin/$name" || exit
+    done
     cp ../stored_downloads.py "$site" && echo 'import stored_downloads' >"$site/stored_downloads.pth" || exit
 fi
 

@@ -7,8 +7,9 @@ each reader has to spell names as its namesake does.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Set
 from functools import partial
+from itertools import pairwise
 
 from halo_forge.project import Instance
 from halo_forge.tasks.project.reports import Status, TestResult
@@ -27,6 +28,7 @@ _SKIP_COUNT = re.compile(r"SKIPPED \[\d+\]( |$)")
 _UNITTEST = {"ok": Status.PASSED, "OK": Status.PASSED, "FAIL": Status.FAILED, "ERROR": Status.FAILED}
 _SYMPY = {"ok": Status.PASSED, "F": Status.FAILED, "E": Status.FAILED}
 _DOTS = " ... "
+_UNITTEST_FAILURE = re.compile(r"(?:FAIL|ERROR): (\w+ \([\w.]+\))")
 
 
 def _pytest_summary(lines: list[str], spelt: Callable[[str], str] = str) -> Iterator[tuple[str, Status]]:
@@ -92,6 +94,23 @@ def _unittest(lines: list[str]) -> Iterator[tuple[str, Status]]:
             yield started, Status.PASSED
 
 
+def _around_failed_subtests(lines: list[str], missing: Set[str]) -> Iterator[tuple[str, Status]]:
+    """The `missing` tests whose subtests failed, and the tests that follow them. The official parser finds neither.
+
+    Such a test gets no status after its dots, and before Python 3.11 the next test starts on the same line. Only the
+    heading of its traceback says that it failed. The next line has its docstring, which is its name if it has one.
+    """
+    failed = set[str]()
+    for line, following in pairwise(map(str.strip, [*lines, ""])):
+        if (heading := _UNITTEST_FAILURE.match(line)) is not None:
+            failed |= {name for name in (heading[1], following) if name in missing}
+    yield from ((name, Status.FAILED) for name in sorted(failed))
+    for line in map(str.strip, lines):
+        *names, status = line.split(_DOTS)
+        if failed.intersection(names[:-1]) and status.startswith(("ok", "skipped")):
+            yield names[-1], Status.SKIPPED if status.startswith("skipped") else Status.PASSED
+
+
 def _sympy(lines: list[str]) -> Iterator[tuple[str, Status]]:
     """Lines such as ``test_a ok``."""
     for words in map(str.split, lines):
@@ -126,7 +145,13 @@ def read_log(instance: Instance, log: str) -> dict[str, Status]:
     """The status of each test in the log. The last line about a test counts."""
     reader = reader_of(instance)
     assert reader is not None
-    return dict(reader(re.split(r"\r\n|[\r\n]", log)))
+    lines = re.split(r"\r\n|[\r\n]", log)
+    statuses = dict(reader(lines))
+    if reader is not _unittest:
+        return statuses
+    # This adds something only where an expected test has failed, so it can't resolve an instance.
+    missing = {*instance.fail_to_pass, *instance.pass_to_pass} - statuses.keys()
+    return dict(_around_failed_subtests(lines, missing)) | statuses
 
 
 def not_passed(instance: Instance, statuses: Mapping[str, Status]) -> list[TestResult]:

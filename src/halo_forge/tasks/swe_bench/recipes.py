@@ -9,7 +9,7 @@ import functools
 import io
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import yaml
@@ -30,6 +30,9 @@ _NAME = r"[A-Za-z0-9_][\w.-]*"
 _CONDA_PIN = re.compile(rf"(?P<name>{_NAME})==?(?P<version>[\w.!+]+)(?:=(?P<build>\S+))?", re.ASCII)
 _PIP_PIN = re.compile(rf"(?P<name>{_NAME})==(?P<version>[\w.!+]+)", re.ASCII)
 _INSTALL = re.compile(r"^(?:python3? -m )?pip3? install (?:.* )?[\"']?\.(?:\[.*\])?[\"']?(?: .*)?$", re.M)
+# These packages have the same versions for each implementation of BLAS, which only their build string names.
+_BLAS_PIN = re.compile(r"(?:lib)?blas==?[^=]+=(?:\S*_)?(?P<blas>openblas|mkl|blis|netlib)")
+USUAL_BLAS = "openblas"  # conda-forge's default, and the only one in SWE-bench's files
 _OWN_ENVIRONMENT = "judge it in an environment of yours with --python ENV"
 
 Pin = tuple[str, str]
@@ -44,6 +47,7 @@ class Pins:
         conda: Python packages that came from a conda channel. PyPI supplies those that conda-forge lacks.
         libraries: conda's other packages. They get these versions as far as conda-forge has them.
         is_trusted: whether they are SWE-bench's own. Only then may pip build a package, which runs its code.
+        blas: the implementation of BLAS, if a package needs one.
     """
 
     python: str
@@ -51,6 +55,12 @@ class Pins:
     libraries: tuple[Pin, ...] = ()
     pip: tuple[Pin, ...] = ()
     is_trusted: bool = False
+    blas: str = field(default=USUAL_BLAS, repr=False)
+
+    @property
+    def key(self) -> object:
+        """What names the environment in caches and stored runs. Those of earlier releases have no BLAS in it."""
+        return self if self.blas == USUAL_BLAS else (self, self.blas)
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +128,9 @@ def read_pins(text: str, repository: str) -> Pins:
             is_python_package = pin["build"] is None or "py" in pin["build"]
             (conda if is_python_package else libraries).append((pin["name"], pin["version"]))
     pip = [(pin["name"], pin["version"]) for pin in (_parsed(_PIP_PIN, line) for line in of_pip)]
-    return Pins(python, tuple(conda), tuple(libraries), tuple(pin for pin in pip if package_name(pin[0]) != own))
+    pip = [pin for pin in pip if package_name(pin[0]) != own]
+    blas = next((found["blas"] for pin in of_conda if (found := _BLAS_PIN.fullmatch(pin[0]))), USUAL_BLAS)
+    return Pins(python, tuple(conda), tuple(libraries), tuple(pip), blas=blas)
 
 
 def package_name(name: str) -> str:

@@ -1,14 +1,17 @@
 """Checks a run's SWE-bench instances before it starts, and plans what has to be cloned, built and installed for them.
 
-Only the first environment is built here, so that a machine that can build none is refused at once. The others are
-built when an instance first needs them, so the first verdicts do not wait for the last environment. What fails here
-becomes a `Problem.fault`, so that no model is asked about those instances.
+Only the known archives and the first environment are fetched here, so that a machine that can't get them is refused at
+once. The other environments are built when an instance first needs them, so the first verdicts do not wait for the last
+one. What fails here becomes a `Problem.fault`, so that no model is asked about those instances.
 """
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
+from dataclasses import dataclass
+from statistics import fmean
 
 from halo_forge._util.cache import free_bytes
 from halo_forge.dependencies.store import DependencyError
@@ -17,28 +20,33 @@ from halo_forge.events import Listener, Note, waiting
 from halo_forge.plan import Download
 from halo_forge.project import Instance
 from halo_forge.tasks.base import SetUp
-from halo_forge.tasks.swe_bench import cache
+from halo_forge.tasks.swe_bench import archives, cache, costs
 from halo_forge.tasks.swe_bench.clones import VARIABLE as LOCAL_CLONES
 from halo_forge.tasks.swe_bench.clones import lacking_locally, needs_cloning
+from halo_forge.tasks.swe_bench.costs import Cost
 from halo_forge.tasks.swe_bench.environments import Environment, require_rattler
-from halo_forge.tasks.swe_bench.verifier import MAX_BUILDS, InstanceVerifier
+from halo_forge.tasks.swe_bench.verifier import InstanceVerifier
 
-# Averages over Verified: an instance's stored archives, and the time to install it and run its tests twice.
-_INSTANCE_BYTES = 12e6
-_INSTANCE_S = 30.0
-_FIRST_BUILD_BYTES = 250e6  # conda-forge's index and the packages that most environments share
+_WORTH_A_NOTE_S = 60.0  # of CPU time, if no environment is built
+
+
+@dataclass(frozen=True, slots=True)
+class _Step:
+    """A part of the set-up.
+
+    Attributes:
+        verdict_s: for instances, the mean CPU time of judging a patch afterwards.
+    """
+
+    what: str
+    cost: Cost
+    verdict_s: float | None = None
 
 
 def prepare_instances(
-    instances: Sequence[Instance],
-    verifier: InstanceVerifier,
-    listener: Listener,
-    *,
-    workers: int,
-    builds: bool,
-    dry_run: bool,
+    instances: Sequence[Instance], verifier: InstanceVerifier, listener: Listener, *, builds: bool, dry_run: bool
 ) -> SetUp:
-    """See `halo_forge.tasks.base.NeedsSetUp.set_up`. A dry run still checks the user's own clones.
+    """See `halo_forge.tasks.base.NeedsSetUp.set_up`. A dry run still checks the user's own clones and archives.
 
     Raises:
         UserError: the disk is too small.
@@ -56,22 +64,47 @@ def prepare_instances(
                 verifier.clone(instance)
             if builds and dry_run:
                 verifier.refuse_known_fault(instance)
+                if os.environ.get(archives.VARIABLE) and not verifier.is_checked(instance):
+                    verifier.fetch_archives(instance)
         except DependencyError as error:
             faults[instance.name] = str(error)
         else:
             environments[instance] = environment
 
     if builds and not dry_run:
-        usable = list(environments)
-        if build := _planned_build(usable, verifier, workers):
-            size = f"about {(build.size_bytes or 0) / 1e9:.1f} GB"
-            listener(Note(f"building {build.what}, once: {size} in {build.directory}"))
         try:
+            faults |= _faults_of_archives(list(environments), verifier, listener)
+            usable = [instance for instance in environments if instance.name not in faults]
+            _announce(usable, verifier, listener)
             faults |= _faults_before_the_first_success(usable, verifier, listener)
         except Cancelled:
             listener(Note("stopped: finished clones and downloads are kept; run the same command to resume"))
             raise
     return SetUp(faults, {one.name: one.version for one in environments.values() if one is not None})
+
+
+def _faults_of_archives(
+    instances: Sequence[Instance], verifier: InstanceVerifier, listener: Listener
+) -> dict[str, str]:
+    """Get the archives that the instances are known to need. Returns why that failed, by instance."""
+    faults = {}
+    for instance in instances:
+        if (lacking := verifier.lacking_archives(instance)) and not verifier.is_checked(instance):
+            try:
+                with waiting(listener, f"downloading {', '.join(archive.name for archive in lacking)}"):
+                    verifier.fetch_archives(instance)
+            except DependencyError as error:
+                faults[instance.name] = str(error)
+    return faults
+
+
+def _announce(instances: Sequence[Instance], verifier: InstanceVerifier, listener: Listener) -> None:
+    """Say what the set-up will cost, unless it is quick. Raises like `_steps`."""
+    steps = _steps(instances, verifier)
+    total = sum((step.cost for step in steps), Cost())
+    if len(steps) > 1 or total.cpu_s >= _WORTH_A_NOTE_S:
+        cost = f"about {_size(total.size_bytes)} in {cache.root()}, and {_duration(total.cpu_s)} of CPU time"
+        listener(Note(f"setting up, once: {'; '.join(step.what for step in steps)}. That takes {cost}"))
 
 
 def _faults_before_the_first_success(
@@ -82,7 +115,9 @@ def _faults_before_the_first_success(
     for instance in instances:
         try:
             if not verifier.is_checked(instance):
-                verifier.clone(instance)
+                cloning = waiting(listener, f"cloning {instance.repository}")
+                with cloning if needs_cloning(instance.repository) else nullcontext():
+                    verifier.clone(instance)
             environment = verifier.environment(instance)
             if environment is not None and not environment.is_built:
                 with waiting(listener, f"building the environment of {instance.name}"):
@@ -93,51 +128,63 @@ def _faults_before_the_first_success(
     return faults
 
 
-def missing_downloads(instances: Sequence[Instance], verifier: InstanceVerifier, workers: int) -> Iterator[Download]:
-    """What has to be cloned, built and installed before these instances can be judged.
-
-    Raises:
-        UserError: the disk is too small, or the package for building is missing.
-    """
+def missing_downloads(instances: Sequence[Instance], verifier: InstanceVerifier) -> Iterator[Download]:
+    """What has to be cloned, built and installed before these instances can be judged. Raises like `_steps`."""
     where = str(cache.root())
     unchecked = [instance for instance in instances if not verifier.is_checked(instance)]
+    for archive in dict.fromkeys(one for instance in unchecked for one in verifier.lacking_archives(instance)):
+        yield Download(f"the archive {archive.urls[0]}", None, where)
     for repository in dict.fromkeys(instance.repository for instance in unchecked):
         if needs_cloning(repository):
             yield Download(f"a clone of {repository}", None, where)
-    if build := _planned_build(instances, verifier, workers):
-        yield build
-    for system in dict.fromkeys(map(verifier.system_packages, instances)):
-        if system is not None and not system.is_built:
-            yield Download(f"system packages ({', '.join(system.names)})", None, where)
-    if unchecked:
-        minutes = _minutes(len(unchecked) * _INSTANCE_S, min(workers, len(unchecked)))
-        what = f"{pluralise(len(unchecked), 'instance')} to install and check (about {minutes} min)"
-        yield Download(what, round(len(unchecked) * _INSTANCE_BYTES), where)
+    for step in _steps(instances, verifier):
+        later = "" if step.verdict_s is None else f", then {_duration(step.verdict_s)} for each verdict"
+        what = f"{step.what} (about {_duration(step.cost.cpu_s)} of CPU time{later})"
+        yield Download(what, round(step.cost.size_bytes), where)
 
 
-def _planned_build(instances: Sequence[Instance], verifier: InstanceVerifier, workers: int) -> Download | None:
-    """The environments that are not built yet, if any. Raises `UserError` if they can't be built here."""
-    needed = [verifier.environment(instance) for instance in instances]
-    missing = [one for one in dict.fromkeys(needed) if one is not None and not one.is_built]
-    if not missing:
-        return None
-    require_rattler()
-    estimates = [environment.estimate() for environment in missing]
-    size = sum(size for size, _ in estimates)
-    if not (cache.root() / cache.CONDA_PACKAGES).exists():
-        size += _FIRST_BUILD_BYTES
-    waiting_instances = sum(environment in missing for environment in needed)
-    what = f"{pluralise(len(missing), 'environment')} for {pluralise(waiting_instances, 'instance')}"
+def _steps(instances: Sequence[Instance], verifier: InstanceVerifier) -> list[_Step]:
+    """What is left to build and to install for these instances.
 
-    total = size + waiting_instances * _INSTANCE_BYTES
-    if total > (free := free_bytes(cache.root())):
-        raise cache.CacheError(
-            f"{what} need about {total / 1e9:.1f} GB, and {cache.root()} has room for {free / 1e9:.1f} GB; "
-            "make room (halo-forge cache), set XDG_CACHE_HOME, or choose fewer with --limit"
-        )
-    minutes = _minutes(sum(seconds for _, seconds in estimates), min(workers, MAX_BUILDS, len(missing)))
-    return Download(f"{what} (about {minutes} min)", round(size), str(cache.root()))
+    Raises:
+        UserError: something has to be built, and the disk is too small or the package for building is missing.
+    """
+    steps = list(_builds(instances, verifier))
+    has_builds = bool(steps)
+    if unchecked := [instance for instance in instances if not verifier.is_checked(instance)]:
+        what = f"{pluralise(len(unchecked), 'instance')} to install and check"
+        cost = sum(map(costs.of_check, unchecked), Cost())
+        steps.append(_Step(what, cost, fmean(map(costs.verdict_seconds, unchecked))))
+    if has_builds:
+        require_rattler()
+        needed, free = sum(step.cost.size_bytes for step in steps), free_bytes(cache.root())
+        if needed > free:
+            raise cache.CacheError(
+                f"setting up {pluralise(len(instances), 'instance')} needs about {needed / 1e9:.1f} GB, "
+                f"and {cache.root()} has room for {free / 1e9:.1f} GB; "
+                "make room (halo-forge cache), set XDG_CACHE_HOME, or choose fewer with --limit"
+            )
+    return steps
 
 
-def _minutes(seconds: float, at_once: int) -> int:
-    return max(1, round(seconds / at_once / 60))
+def _builds(instances: Sequence[Instance], verifier: InstanceVerifier) -> Iterator[_Step]:
+    """The environments and system packages that are not built yet."""
+    estimates = costs.Builds()
+    needed = [one for one in map(verifier.environment, instances) if one is not None and not one.is_built]
+    if missing := list(dict.fromkeys(needed)):
+        what = f"{pluralise(len(missing), 'environment')} for {pluralise(len(needed), 'instance')}"
+        yield _Step(what, sum((estimates.environment(one.pins) for one in missing), Cost()))
+    systems = dict.fromkeys(map(verifier.system_packages, instances))
+    if lacking := [one for one in systems if one is not None and not one.is_built]:
+        names = sorted({name for one in lacking for name in one.obtainable})
+        yield _Step(f"the system packages {', '.join(names)}", sum(map(estimates.system_packages, lacking), Cost()))
+
+
+def _size(size_bytes: float) -> str:
+    return f"{size_bytes / 1e9:.1f} GB" if size_bytes >= 1e9 else f"{size_bytes / 1e6:.0f} MB"
+
+
+def _duration(seconds: float) -> str:
+    if seconds < 120:
+        return f"{seconds:.0f} s"
+    return f"{seconds / 60:.0f} min" if seconds < 7200 else f"{seconds / 3600:.1f} h"

@@ -10,26 +10,22 @@ import hashlib
 import os
 import posixpath
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from functools import partial
 from importlib import resources
 from pathlib import Path
 
-from halo_forge._util.download import DownloadError, download
 from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import quote
-from halo_forge.tasks.swe_bench import cache
+from halo_forge.tasks.swe_bench.archives import NOT_FOR_CLIENTS, Archives, cached_archives
 from halo_forge.tasks.swe_bench.clones import Clone, open_clone
 
-VARIABLE = "HALO_FORGE_SOURCES"
 _HOOK = "stored_downloads.py"
 _MAX_ARCHIVES = 10  # that one installation may ask for
 _ARCHIVE_URL = re.compile(r"https?://[!-~]+/(?P<name>\w[\w.+-]{0,99}\.(?:tar\.(?:gz|bz2|xz)|tgz|zip))", re.ASCII)
 _ON_GITHUB = re.compile(r"(?:(?:https?|git)://github\.com/|git@github\.com:)(.+)")
 _REPOSITORY = re.compile(r"\w[\w.-]*/\w[\w.-]*", re.ASCII)
-# Followed by a URL. It returns the copy that is nearest to the year of SWE-bench's images, with its original bytes.
-_WEB_ARCHIVE = "https://web.archive.org/web/2025id_/"
-_NOT_FOR_CLIENTS = "a server does not download it; run halo-forge data prepare on its machine, and restart it"
 
 
 class Sources:
@@ -53,8 +49,8 @@ class Sources:
         self._commit = commit
         self._scratch = scratch
         self._may_download = may_download
-        self._is_public = is_public
-        self._entry_name = f"source-{clone.repository.replace('/', '__')}"
+        self._archives = Archives(clone.repository, clone.tick, may_download, is_public)
+        self._is_pinned = partial(is_pinned, clone, commit)
         self._tried_submodules = False
         self._tried_archives: set[str] = set()
         self.submodules: list[str] = []
@@ -82,7 +78,7 @@ class Sources:
         for path, url, commit in _submodules(parent, parent_commit):
             try:
                 if not self._may_download:
-                    raise DependencyError(_NOT_FOR_CLIENTS)
+                    raise DependencyError(NOT_FOR_CLIENTS)
                 clone = open_clone(_repository_at(url, parent.repository), parent.tick)
                 clone.require(commit)
                 pack = clone.pack(commit, self._scratch)
@@ -96,11 +92,10 @@ class Sources:
 
     def _add_cached_archives(self) -> None:
         """A build asks for one archive after another, and may compile in between. So each saves a failed attempt."""
-        entries = filter(cache.is_complete, cache.root().glob(f"{self._entry_name}-*"))
-        for file in (file for entry in entries for file in entry.glob("[!.]*")):
+        for file in cached_archives(self._clone.repository):
             with suppress(OSError):  # it was evicted just now
                 content = file.read_bytes()
-                if self._is_pinned(content):
+                if self._is_pinned(hashlib.sha256(content).hexdigest()):
                     self.files[f"downloads/{file.name}"] = content
 
     def _add_archives(self, urls: Iterable[str]) -> bool:
@@ -113,54 +108,20 @@ class Sources:
                 continue
             self._tried_archives.add(name)
             try:
-                content = self._archive(name, mirrors[name])
+                self.files[f"downloads/{name}"] = self._archives.fetch(mirrors[name], self._is_pinned)
             except DependencyError as error:
-                self.failures.append(f"{mirrors[name][0]} is missing: {error}")
-                continue
-            self._store(name, content)
-            has_added = True
+                self.failures.append("; ".join([f"{mirrors[name][0]} is missing: {error}", *self._archives.advice()]))
+            else:
+                has_added = True
         return has_added
 
-    def _archive(self, name: str, urls: Sequence[str]) -> bytes:
-        """The content of an archive that the commit pins, from the user's directory or one of `urls`."""
-        if not self._may_download:
-            raise DependencyError(_NOT_FOR_CLIENTS)
-        if directory := os.environ.get(VARIABLE):
-            path = Path(directory, name).expanduser()
-            try:
-                return self._checked(path.read_bytes(), str(path))
-            except OSError as error:
-                raise DependencyError(f"{path}: {error.strerror}; put a copy there, or unset {VARIABLE}") from None
 
-        candidates = [f"https://{url.partition('://')[2]}" for url in urls]
-        if self._is_public:  # some sites have no HTTPS, and others have moved their old files
-            candidates += [_WEB_ARCHIVE + url for url in urls]
-        errors = []
-        for url in candidates:
-            self._clone.tick()
-            try:
-                return self._checked(download(url, only_https=True), "the download")
-            except (DownloadError, DependencyError) as error:
-                errors.append(error)
-        raise DependencyError(f"{errors[0]}; put a copy into a directory, and set {VARIABLE} to that")
-
-    def _checked(self, content: bytes, what: str) -> bytes:
-        if not self._is_pinned(content):
-            raise DependencyError(f"no file of the commit has the SHA-256 of {what}")
-        return content
-
-    def _is_pinned(self, content: bytes) -> bool:
-        with suppress(DependencyError):  # git fails if it finds nothing
-            self._clone.git("grep", "--quiet", "-IFi", hashlib.sha256(content).hexdigest(), self._commit)
-            return True
-        return False
-
-    def _store(self, name: str, content: bytes) -> None:
-        def fill(directory: Path) -> None:
-            (directory / name).write_bytes(content)
-
-        cache.ensure(cache.entry(self._entry_name, (name, hashlib.sha256(content).digest())), fill, self._clone.tick)
-        self.files[f"downloads/{name}"] = content
+def is_pinned(clone: Clone, commit: str, sha256: str) -> bool:
+    """Whether a file of the commit has this hash in it."""
+    with suppress(DependencyError):  # git fails if it finds nothing
+        clone.git("grep", "--quiet", "-IFi", sha256, commit)
+        return True
+    return False
 
 
 def _submodules(clone: Clone, commit: str) -> Iterator[tuple[str, str, str]]:

@@ -21,6 +21,7 @@ _FORMAT = 1  # increase it when `build` makes something else of the same names
 _APT_INSTALL = re.compile(r"\bapt(?:-get)? (?:-\S+ )*install ([^&|;]+)")
 _HEADERS = re.compile(r"lib(.+?)[\d.-]*-dev")
 _NOT_NEEDED = frozenset({"locales"})  # every locale of a script is replaced with C.UTF-8
+_TEX = re.compile(r"texlive(?:-.+)?|cm-super|dvipng")  # conda-forge has none of these
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +38,11 @@ class SystemPackages:
         return cls(tuple(sorted(names))) if names else None
 
     @property
+    def obtainable(self) -> tuple[str, ...]:
+        """The names without those that conda-forge is known to lack."""
+        return tuple(name for name in self.names if not _TEX.fullmatch(name))
+
+    @property
     def directory(self) -> Path:
         return cache.entry("system", (_FORMAT, self.names))
 
@@ -46,7 +52,7 @@ class SystemPackages:
 
     def build(self, tick: Tick) -> None:
         """Install the packages unless that is done. Raises like `Environment.build`."""
-        what = f"the system packages ({', '.join(self.names)})"
+        what = f"the system packages ({', '.join(self.obtainable)})"
         cache.ensure(self.directory, lambda directory: build_in_child(directory, self.names, what, tick), tick)
         cache.hold(self.directory)
 

@@ -66,18 +66,16 @@ class InstanceTask(NeedsSetUp):
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         return self.verifier.verify(_instance(problem), sample)
 
-    def set_up(
-        self, problems: Sequence[Problem], listener: Listener, *, workers: int, builds: bool, dry_run: bool
-    ) -> SetUp:
+    def set_up(self, problems: Sequence[Problem], listener: Listener, *, builds: bool, dry_run: bool) -> SetUp:
         instances = [_instance(problem) for problem in problems]
-        done = prepare_instances(instances, self.verifier, listener, workers=workers, builds=builds, dry_run=dry_run)
+        done = prepare_instances(instances, self.verifier, listener, builds=builds, dry_run=dry_run)
         return replace(done, installed_by_check=tuple(problem.id for problem in problems))
 
-    def downloads(self, problems: Sequence[Problem], workers: int) -> list[Download]:
-        return list(missing_downloads([_instance(problem) for problem in problems], self.verifier, workers))
+    def downloads(self, problems: Sequence[Problem]) -> list[Download]:
+        return list(missing_downloads([_instance(problem) for problem in problems], self.verifier))
 
     def activities(self) -> list[str]:
-        return self.verifier.activities.copy()
+        return self.verifier.activities()
 
     def ignore_stored_checks(self) -> None:
         self.verifier.ignore_stored_checks()

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 import threading
+import time
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, nullcontext
@@ -20,25 +21,28 @@ from halo_forge._util.scripts import shell_script
 from halo_forge.answers.edits.changes import BadEdit
 from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import Cancelled, JudgeError, UserError, closest, last_line, pluralise, quote
+from halo_forge.events import with_clock
 from halo_forge.project import Instance
 from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.tasks.patches import change_files
 from halo_forge.tasks.project import messages
 from halo_forge.tasks.project.reports import Status, TestResult
-from halo_forge.tasks.swe_bench import cache, checkout, logs, predictions, script
+from halo_forge.tasks.swe_bench import cache, causes, checkout, logs, predictions, script
+from halo_forge.tasks.swe_bench.archives import Archives, KnownArchive, cached_archives, known_archives
 from halo_forge.tasks.swe_bench.checkout import GIT, Tools
 from halo_forge.tasks.swe_bench.clones import Clone, needs_cloning, open_clone
 from halo_forge.tasks.swe_bench.environments import Environment
 from halo_forge.tasks.swe_bench.predictions import Applied
 from halo_forge.tasks.swe_bench.recipes import Recipe, recipe_of
+from halo_forge.tasks.swe_bench.sources import is_pinned
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages
 from halo_forge.types import Execution, JSONObject, Outcome, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.version import JUDGE_REVISION, __version__
 
-MAX_BUILDS = 4  # of environments at the same time
-_FORMAT = 2  # increase it when the stored archives or the check change
+_MAX_BUILDS = 4  # of environments at the same time
+_FORMAT = 3  # increase it when the stored archives or the check change
 _EMPTY = "the patch is empty"
 _NEVER_RUN = "the record expects the test {!r}, which is never run"
 _CHECK = "check.json"
@@ -106,8 +110,8 @@ class InstanceVerifier:
         self._failed: dict[object, str] = {}  # so that a slow failure is not repeated for each sample
         self._given: dict[str, Tools] = {}  # those of --python, by repository
         self._checked_again: set[Instance] | None = None
-        self._builds = threading.Semaphore(MAX_BUILDS)
-        self.activities: list[str] = []  # the slow work that is under way, in words
+        self._builds = threading.Semaphore(_MAX_BUILDS)
+        self._under_way: list[tuple[str, float]] = []  # slow work in words, with the time at which it started
 
     def verify(self, instance: Instance, sample: Sample) -> Verdict:
         """Apply the sample's patch to a fresh tree, run the tests, and return the verdict."""
@@ -136,6 +140,10 @@ class InstanceVerifier:
         """Raise `Cancelled` if the judge was cancelled. Slow work outside the sandbox calls it."""
         if self._context.cancel is not None and self._context.cancel.is_set():
             raise Cancelled("stopped")
+
+    def activities(self) -> list[str]:
+        """The slow work that is under way, each with a clock: a build prints nothing for minutes."""
+        return [with_clock(what, time.monotonic() - started) for what, started in self._under_way.copy()]
 
     def recipe(self, instance: Instance) -> Recipe:
         """How an instance is installed and tested.
@@ -168,6 +176,39 @@ class InstanceVerifier:
             clone = open_clone(instance.repository, self.tick)
         clone.require(instance.commit)
         return clone
+
+    def lacking_archives(self, instance: Instance) -> list[KnownArchive]:
+        """The archives that an instance is known to need, and that the cache lacks. Raises like `recipe`."""
+        known, pins = known_archives(instance), self.recipe(instance).pins
+        if not known or pins is None or not pins.is_trusted:
+            return []
+        cached = {file.name for file in cached_archives(instance.repository)}
+        return [archive for archive in known if archive.name not in cached]
+
+    def fetch_archives(self, instance: Instance) -> None:
+        """Get the `lacking_archives`. That needs neither a clone nor an environment, so it can come first.
+
+        Raises:
+            DependencyError: some can't be had. It names all of them.
+        """
+        archives = Archives(instance.repository, self.tick, not self._context.serves_clients, is_public=True)
+        failures = []
+        for archive in self.lacking_archives(instance):
+            try:
+                with self._once(archive), self._doing(f"downloading {archive.name}"):
+                    if archive in self.lacking_archives(instance):  # unless another thread was first
+                        archives.fetch(archive.urls, partial(self._expects, instance, archive))
+            except DependencyError as error:
+                failures.append(f"{archive.urls[0]} is missing: {error}")
+        if failures:
+            why = "; ".join([*failures, *archives.advice()])
+            raise DependencyError(f"{instance.repository} can't be built: {why}")
+
+    def _expects(self, instance: Instance, archive: KnownArchive, sha256: str) -> bool:
+        if sha256 == archive.sha256:
+            return True
+        # A fork may pin other bytes. That is not worth a clone, because a site's error page is far more likely.
+        return not needs_cloning(instance.repository) and is_pinned(self.clone(instance), instance.commit, sha256)
 
     def build(self, environment: Environment | SystemPackages, instance: Instance) -> None:
         """Build a part of the environment that `instance` needs, unless it is built or has failed before."""
@@ -232,17 +273,20 @@ class InstanceVerifier:
 
     @contextmanager
     def _doing(self, activity: str) -> Iterator[None]:
-        self.activities.append(activity)
+        entry = (activity, time.monotonic())
+        self._under_way.append(entry)
         try:
             yield
         finally:
-            self.activities.remove(activity)
+            self._under_way.remove(entry)
 
     def _prepared(self, instance: Instance) -> Prepared:
         environment = self.environment(instance)
         if environment is None:
             tools = self._given_tools(instance)
         else:
+            if not self.is_checked(instance):
+                self.fetch_archives(instance)
             self.build(environment, instance)
             if (system := self.system_packages(instance)) is not None:
                 self.build(system, instance)
@@ -259,7 +303,7 @@ class InstanceVerifier:
             packages = (python.executable, python.version, python.packages)
         else:
             left_out, system = Environment(recipe.pins).left_out(), self.system_packages(instance)
-            packages = left_out if system is None else (left_out, system)
+            packages = (left_out, system, recipe.pins.blas)
         content = (instance, instance.gold, instance.test_patch, instance.pass_to_pass, instance.script, recipe)
         judge = (__version__, JUDGE_REVISION, _FORMAT)
         machine = (*judge, self._context.sandbox.tier, self._context.limits.memory_mb, packages)
@@ -282,7 +326,7 @@ class InstanceVerifier:
             fault, cpu_s = self._check(prepared)
         if fault is not None:
             if left_out := prepared.tools.left_out():
-                fault += f"\nthese packages could not be installed: {', '.join(left_out)}"
+                fault += f"\nall packages that could not be installed: {', '.join(left_out)}"
             for archive in directory.glob("*.tar*"):
                 archive.unlink()
         (directory / _CHECK).write_text(json.dumps({"fault": fault, "cpu_s": cpu_s, "install_s": install_s}))
@@ -311,9 +355,10 @@ class InstanceVerifier:
         broken = [test for test in empty.failed if test.name not in instance.fail_to_pass]
         if gold_s is None and (broken or not empty.statuses):
             why = f"{quote(broken[0].name)}: {broken[0].status}" if broken else messages.NO_TEST_REPORTED
-            return f"the record has no gold patch, and its tests do not work here without one ({why})", 0.0
+            fault = f"the record has no gold patch, and its tests do not work here without one ({why})"
+            return "; ".join([fault, *_lacked(prepared, empty)]), 0.0
         if gold_s is None and (unknown := _unknown_test(instance, empty)) is not None:
-            return unknown, 0.0
+            return _never_run(prepared, empty, unknown), 0.0
         return None, _seconds(empty.execution) if gold_s is None else gold_s
 
     def _test_gold(self, prepared: Prepared, applied: Applied, limits: ResourceLimits) -> tuple[_Run, Verdict]:
@@ -414,17 +459,28 @@ def _verdict(instance: Instance, run: _Run, builder: VerdictBuilder) -> Verdict:
 
 
 def _why_gold_fails(prepared: Prepared, run: _Run, verdict: Verdict) -> str:
-    """One line, which names the likely mistake if it lies in the record."""
+    """One line, with what the tests lacked here, or else with the likely mistake if it lies in the record."""
     if not run.statuses and _SAYS_PASSED.search(run.log):
         return "the log says that tests passed, but names none of them; check log_parser (pytest needs -rA)"
     if verdict.outcome is not Outcome.WRONG_ANSWER:
-        return verdict.detail.partition("\n")[0]
+        return "; ".join([verdict.detail.partition("\n")[0], *_lacked(prepared, run)])
 
-    failed = f"{pluralise(len(run.failed), 'test does', 'tests do')} not pass, such as {quote(run.failed[0].name)}"
+    failed = f"{pluralise(len(run.failed), 'test does', 'tests do')} not pass, such as {run.failed[0].name!r}"
     missing = [test for test in run.failed if test.status is Status.MISSING]
     of_tests = script.patched_paths([prepared.instance.test_patch])
     if missing and of_tests and of_tests.isdisjoint(script.patched_paths([prepared.script])):
         return f"{failed}; the eval_script has to apply the test patch itself"
     if missing == run.failed:
-        return _misspelt_test(prepared.instance, run) or _NEVER_RUN.format(missing[0].name)
-    return failed
+        return _never_run(prepared, run, _misspelt_test(prepared.instance, run) or _NEVER_RUN.format(missing[0].name))
+    return "; ".join([failed, *_lacked(prepared, run)])
+
+
+def _never_run(prepared: Prepared, run: _Run, of_the_record: str) -> str:
+    """Why an expected test did not run. The record is blamed only if nothing was lacking here."""
+    lacked = _lacked(prepared, run)
+    return "; ".join([f"the test {_first_missing(run)!r} did not run", *lacked]) if lacked else of_the_record
+
+
+def _lacked(prepared: Prepared, run: _Run) -> list[str]:
+    environment = prepared.tools.environment
+    return causes.of_the_machine(run.log, [] if environment is None else environment.left_out())

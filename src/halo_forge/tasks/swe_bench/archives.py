@@ -1,0 +1,149 @@
+"""Gets the archives that a commit's build downloads, from their sites or the user's directory, and caches them.
+
+A build shows which archives it needs only when it fails, one after another, and after its environment has been built.
+So those of SWE-bench's own projects are listed here, to be planned and fetched first. `sources` finds any others.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import re
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from halo_forge._util.download import DownloadError, download
+from halo_forge.dependencies.store import DependencyError
+from halo_forge.project import Instance
+from halo_forge.tasks.swe_bench import cache
+from halo_forge.tasks.swe_bench.clones import Tick
+
+VARIABLE = "HALO_FORGE_SOURCES"
+NOT_FOR_CLIENTS = "a server does not download it; run halo-forge data prepare on its machine, and restart it"
+# Followed by a URL. It returns the copy that is nearest to the year of SWE-bench's images, with its original bytes.
+_WEB_ARCHIVE = "https://web.archive.org/web/2025id_/"
+
+
+@dataclass(frozen=True, slots=True)
+class KnownArchive:
+    """An archive that the builds of some versions of a project download.
+
+    Attributes:
+        urls: its mirrors, as the build spells them.
+        versions: a pattern for the ``version`` of the records whose builds are sure to need it.
+    """
+
+    urls: tuple[str, ...]
+    sha256: str
+    versions: str
+
+    @property
+    def name(self) -> str:
+        return self.urls[0].rpartition("/")[2]
+
+
+_KNOWN = {
+    "matplotlib/matplotlib": (
+        KnownArchive(
+            (
+                "https://downloads.sourceforge.net/project/freetype/freetype2/2.6.1/freetype-2.6.1.tar.gz",
+                "https://download.savannah.gnu.org/releases/freetype/freetype-old/freetype-2.6.1.tar.gz",
+            ),
+            "0a3c7dfbda6da1e8fce29232e8e96d987ababbbf71ebc8c75659e4132c367014",
+            versions=r"3\.[3-7]",
+        ),
+        KnownArchive(
+            ("http://www.qhull.org/download/qhull-2020-src-8.0.2.tgz",),
+            "b5c2d7eb833278881b952c8a52d20179eab87766b00b865000469a45c1838b7e",
+            versions=r"3\.[4-7]",
+        ),
+        KnownArchive(
+            ("https://jqueryui.com/resources/download/jquery-ui-1.12.1.zip",),
+            "f8233674366ab36b2c34c577ec77a3d70cac75d2e387d8587f3836345c0f624d",
+            versions=r"3\.[01]",
+        ),
+    )
+}
+
+
+def known_archives(instance: Instance) -> list[KnownArchive]:
+    """The archives that an instance is known to need when it is installed by SWE-bench's recipe."""
+    return [one for one in _KNOWN.get(instance.repository, ()) if re.fullmatch(one.versions, instance.version)]
+
+
+@dataclass(frozen=True, slots=True)
+class Archives:
+    """The archives of one repository.
+
+    Attributes:
+        is_public: whether the repository is known to be public, so that others may learn its URLs.
+    """
+
+    repository: str
+    tick: Tick
+    may_download: bool
+    is_public: bool
+
+    def fetch(self, urls: Sequence[str], is_pinned: Callable[[str], bool]) -> bytes:
+        """Get an archive from the user's directory or one of its mirrors, store it, and return its content.
+
+        Args:
+            is_pinned: whether the build expects this SHA-256.
+
+        Raises:
+            DependencyError: it can't be had. `advice` says what to do.
+        """
+
+        def checked(content: bytes, what: str) -> bytes:
+            if not is_pinned(hashlib.sha256(content).hexdigest()):
+                raise DependencyError(f"no file of the commit has the SHA-256 of {what}")
+            return content
+
+        if not self.may_download:
+            raise DependencyError(NOT_FOR_CLIENTS)
+        name = urls[0].rpartition("/")[2]
+        if directory := os.environ.get(VARIABLE):
+            path = Path(directory, name).expanduser()
+            try:
+                return self._store(name, checked(path.read_bytes(), str(path)))
+            except OSError as error:
+                raise DependencyError(f"{path}: {error.strerror}") from None
+
+        candidates = [f"https://{url.partition('://')[2]}" for url in urls]
+        if self.is_public:  # some sites have no HTTPS, and others have moved their old files
+            candidates += [_WEB_ARCHIVE + url for url in urls]
+        errors = []
+        for url in candidates:
+            self.tick()
+            try:
+                return self._store(name, checked(download(url, only_https=True), "the download"))
+            except (DownloadError, DependencyError) as error:
+                errors.append(error)
+        raise DependencyError(str(errors[0]))
+
+    def advice(self) -> list[str]:
+        """What to do about archives that `fetch` could not get, as the last part of a message, if it has one."""
+        if not self.may_download:
+            return []
+        if os.environ.get(VARIABLE):
+            return [f"put a copy of each archive there, or unset {VARIABLE}"]
+        return [f"put a copy of each archive into a directory, and set {VARIABLE} to that"]
+
+    def _store(self, name: str, content: bytes) -> bytes:
+        def fill(directory: Path) -> None:
+            (directory / name).write_bytes(content)
+
+        key = (name, hashlib.sha256(content).digest())
+        cache.ensure(cache.entry(_entry_name(self.repository), key), fill, self.tick)
+        return content
+
+
+def cached_archives(repository: str) -> Iterator[Path]:
+    """The archives that the cache has for any commit of a repository."""
+    for entry in filter(cache.is_complete, cache.root().glob(f"{_entry_name(repository)}-*")):
+        yield from entry.glob("[!.]*")
+
+
+def _entry_name(repository: str) -> str:
+    return f"source-{repository.replace('/', '__')}"

@@ -1,0 +1,113 @@
+"""Estimates the disk space and the CPU time of setting up instances, without cloning or downloading anything.
+
+The figures are rounded measurements on x86-64; benchmarks/RESULTS.md compares the estimates with real runs. They decide
+only what a plan says, and whether the disk is large enough.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from halo_forge.project import Instance
+from halo_forge.tasks.swe_bench import cache
+from halo_forge.tasks.swe_bench.recipes import Pin, Pins
+from halo_forge.tasks.swe_bench.system_packages import SystemPackages
+
+_MB = 1e6
+_INDEX_MB = 55  # conda-forge's, which is downloaded once
+_OWN_FILES_MB = 50  # what an environment can't share with others, because the files have its path in them
+_PACKAGE_MB = 3.5
+# Each includes the large packages that conda-forge installs with it, and that the pins do not name.
+_LARGE_PACKAGES_MB = {
+    "python": 80, "numpy": 55, "scipy": 100, "pandas": 65, "matplotlib": 35, "mypy": 50, "pandoc": 150,
+    "libllvm14": 130, "mkl": 560, "qt": 750, "qt-main": 750, "qt6-main": 750, "ffmpeg": 250, "imagemagick": 600,
+}  # fmt: skip
+_SOLVING_S = 8.0
+_CONDA_S_PER_MB = 0.025
+_PIP_S_PER_MB = 0.12  # pip also compiles bytecode, and some packages
+_TEST_START_S = 3.0  # making a tree, and starting the test runner
+
+
+@dataclass(frozen=True, slots=True)
+class Cost:
+    """Disk space in the cache, and the CPU time of all processes."""
+
+    size_bytes: float = 0.0
+    cpu_s: float = 0.0
+
+    def __add__(self, other: Cost) -> Cost:
+        return Cost(self.size_bytes + other.size_bytes, self.cpu_s + other.cpu_s)
+
+
+@dataclass(frozen=True, slots=True)
+class _Typical:
+    """An instance of a repository. The defaults fit a project in pure Python.
+
+    Attributes:
+        test_s: for each expected test.
+    """
+
+    size_mb: float = 20.0
+    install_s: float = 8.0
+    test_s: float = 0.1
+
+
+_TYPICAL = {  # by repository, or by that and its major version
+    "astropy/astropy": _Typical(size_mb=40, install_s=65),
+    "django/django": _Typical(size_mb=25, test_s=0.03),
+    "matplotlib/matplotlib": _Typical(size_mb=85, install_s=110),
+    "mwaskom/seaborn": _Typical(test_s=0.18),
+    "pydata/xarray": _Typical(test_s=0.04),
+    "scikit-learn/scikit-learn": _Typical(size_mb=40, install_s=170),
+    "scikit-learn/scikit-learn 1": _Typical(size_mb=60, install_s=400),  # scaled by its Cython sources
+    "sympy/sympy": _Typical(test_s=0.4),
+}
+
+
+class Builds:
+    """Estimates one build after another. A package of conda counts once, because environments link to its files."""
+
+    def __init__(self) -> None:
+        downloads = cache.root() / cache.CONDA_PACKAGES
+        self._has_index = downloads.exists()
+        self._stored = {tuple(path.name.rsplit("-", 2)[:2]) for path in downloads.glob("files/*/")}
+
+    def environment(self, pins: Pins) -> Cost:
+        """The cost of building an environment."""
+        from_pip_mb = sum(_size_mb(name) for name, _ in pins.pip)
+        own = Cost((_OWN_FILES_MB + from_pip_mb) * _MB, from_pip_mb * _PIP_S_PER_MB)
+        return own + self._from_conda([("python", pins.python), *pins.conda, *pins.libraries])
+
+    def system_packages(self, system: SystemPackages) -> Cost:
+        """The cost of installing system packages."""
+        return Cost(_OWN_FILES_MB * _MB) + self._from_conda((name, "") for name in system.obtainable)
+
+    def _from_conda(self, packages: Iterable[Pin]) -> Cost:
+        new = set(packages) - self._stored
+        size_mb = sum(_size_mb(name) for name, _ in new) + (0 if self._has_index else _INDEX_MB)
+        self._stored |= new
+        self._has_index = True
+        return Cost(size_mb * _MB, _SOLVING_S + size_mb * _CONDA_S_PER_MB)
+
+
+def _size_mb(package: str) -> float:
+    return _LARGE_PACKAGES_MB.get(package, _PACKAGE_MB)
+
+
+def of_check(instance: Instance) -> Cost:
+    """The cost of installing an instance, and of running its tests with the gold patch and without a patch."""
+    typical = _typical(instance)
+    runs = 2 if instance.gold.strip() else 1
+    return Cost(typical.size_mb * _MB, typical.install_s + runs * verdict_seconds(instance))
+
+
+def verdict_seconds(instance: Instance) -> float:
+    """The CPU time of one run of an instance's tests."""
+    tests = len(instance.fail_to_pass) + len(instance.pass_to_pass)
+    return _TEST_START_S + tests * _typical(instance).test_s
+
+
+def _typical(instance: Instance) -> _Typical:
+    major = instance.version.partition(".")[0]
+    return _TYPICAL.get(f"{instance.repository} {major}") or _TYPICAL.get(instance.repository, _Typical())
