@@ -74,6 +74,14 @@ def test_a_test_that_a_crash_loses_in_one_repetition_is_flaky(halo: CommandLine)
     assert (stored["tests_to_fix"], stored["dropped_tests"]["flaky"]) == (["one"], ["last"])
 
 
+def test_tests_may_print_megabytes(halo: CommandLine) -> None:
+    repository = halo.directory / "project"
+    define(repository, "Start", "zero")
+    name = define(repository, "Define one as its own name", "zero", "one")
+    problems = only_task(halo, "--test", f"yes a line of the log | head -c 6000000; {_RUN[1]}")
+    assert lines_of(problems / "problems.jsonl")[name]["repo_commit"]["tests_to_fix"] == ["one"]
+
+
 def test_visible_tests_need_no_message_and_are_not_compared_with_hidden_ones(halo: CommandLine) -> None:
     repository = halo.directory / "project"
     define(repository, "Start", "zero")

@@ -312,6 +312,7 @@ def test_go_takes_modules_from_the_cache_without_the_projects_own(halo: CommandL
 def mirror_with_a_crate(directory: Path, manifest: str) -> Iterator[str]:
     """The address of a registry for cargo that has the crate ``one``."""
     write(directory, {"one-1.0.0/Cargo.toml": manifest, "one-1.0.0/src/lib.rs": "pub const ONE: i32 = 1;\n"})
+    (directory / "one-1.0.0/src/lib.rs").chmod(0o640)  # as in some published crates
     crate = Path(shutil.make_archive(str(directory / "one"), "gztar", directory, "one-1.0.0"))
     checksum = hashlib.sha256(crate.read_bytes()).hexdigest()
     listed = {"name": "one", "vers": "1.0.0", "deps": [], "cksum": checksum, "features": {}, "yanked": False}

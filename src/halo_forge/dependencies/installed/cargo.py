@@ -7,6 +7,7 @@ import json
 import os
 import re
 import shlex
+import stat
 import tomllib
 from collections.abc import Iterator, Sequence, Set
 from contextlib import suppress
@@ -39,8 +40,22 @@ def _cargo_packages(repository: Path, homes: Sequence[Path], own_names: Set[str]
         patterns += [f"registry/*/*/{version}", f"git/*/{name}{clone}"]
         of_debian += matching([Path("/usr/share/cargo/registry")], [version])
     settings = "\n".join(line for home in homes for line in _registry_settings(home))
-    linking = shlex.join(["link_cargo", settings, *map(str, caches)])
-    return Packages(shown, [*matching(homes, patterns), *of_debian], [linking])
+    linking = ["link_cargo", settings, *map(str, caches)]
+    unpacking = [shlex.join(["unpack_again", *private])] if (private := list(_private_crates(caches))) else []
+    return Packages(
+        shown, [*matching(homes, patterns), *of_debian], [shlex.join(linking), *unpacking, "check_cargo_lock"]
+    )
+
+
+def _private_crates(caches: Sequence[Path]) -> Iterator[str]:
+    """The unpacked crates that a sandbox cannot read, as paths below ``registry/src``.
+
+    cargo keeps the modes of a crate's archive, and the sandbox of root runs as another user.
+    """
+    for crate in matching(caches, ["src/*/*"]) if os.geteuid() == 0 else ():
+        files = (Path(directory, name) for directory, _, names in os.walk(crate) for name in names)
+        if any(not file.lstat().st_mode & stat.S_IROTH for file in files):
+            yield f"{crate.parent.name}/{crate.name}"
 
 
 def _registry_settings(home: Path) -> Iterator[str]:

@@ -65,9 +65,23 @@ link_cargo() (
         # The copies are older than any file of the tree, so cargo compiles the project's own crates again.
         cp -r "$PREBUILT/target" "$HOME" && find "$HOME/target" -exec touch -d @1000000000 {} + || exit
     fi
-    # An old lock file may name versions that the user no longer has. cargo then takes those in the cache.
-    if [ -f Cargo.lock ] && ! cargo tree >/dev/null 2>&1; then rm Cargo.lock; fi
 )
+
+# Leaves out these directories of registry/src, so that cargo unpacks their archives into a writable place.
+unpack_again() (
+    registry=$(readlink "$HOME/.cargo/registry") && cd "$HOME/.cargo" && rm registry && mkdir registry || exit
+    ln -s "$registry/index" "$registry/cache" registry || exit
+    for index in "$registry"/src/*; do
+        mkdir -p "registry/src/${index##*/}" || exit
+        find "$index" -mindepth 1 -maxdepth 1 -exec ln -s -t "registry/src/${index##*/}" {} + || exit
+    done
+    cd registry/src && rm -f -- "$@"
+)
+
+# An old lock file may name versions that the user no longer has. cargo then takes those in the cache.
+check_cargo_lock() {
+    if [ -f Cargo.lock ] && ! cargo tree >/dev/null 2>&1; then rm Cargo.lock; fi
+}
 
 # The project's sources are empty here, so only its dependencies are compiled.
 prebuild_cargo() {

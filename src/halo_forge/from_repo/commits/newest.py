@@ -38,6 +38,7 @@ _NEEDS_NETWORK = re.compile(
     r"|UnknownHostException|Couldn't resolve host"
 )
 _NOT_IN_CACHE = re.compile(r"disabled by GOPROXY=off|in offline mode|--offline was specified|FULLY_DISCONNECTED")
+_DENIED = re.compile(r"Permission denied|EACCES")
 _PATH = re.compile(r"[\w.@+-]+(?:/[\w.@+-]+)*\.\w+")
 _MOST_READ = 200_000  # characters of an output
 
@@ -150,6 +151,8 @@ def _lacks(projects: Projects, files: CommitFiles, trial: Trial) -> Iterator[str
         is_installed = not {"node_modules", "site-packages", ".."}.isdisjoint(path.split("/"))
         if path not in files.tree.files and not is_installed and os.path.isfile(root / path) and trial.first.built:
             yield f"git does not track {quote_path(path)}, so no task has it; make it in a command of --test"
+    if os.geteuid() == 0 and (denied := _DENIED.search(output)):
+        yield f"the sandbox of root runs as another user, and it says {denied[0]!r}; make the packages readable for all"
     if _NOT_IN_CACHE.search(output):
         yield "the package manager's cache lacks a package, and nothing is downloaded; run the tests once in the clone"
     if _NEEDS_NETWORK.search(output):

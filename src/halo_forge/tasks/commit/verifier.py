@@ -8,6 +8,7 @@ from functools import partial
 
 from halo_forge.dependencies.store import Dependency
 from halo_forge.project import Project
+from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.tasks.commit import inline_tests
 from halo_forge.tasks.commit.surroundings import CommitSurroundings, commit_of, setup_project
 from halo_forge.tasks.project.applying import Patched
@@ -19,6 +20,8 @@ from halo_forge.tasks.project.verifier import ProjectVerifier, project_of
 from halo_forge.tasks.repository.origins import commit_origin
 from halo_forge.types import Language, Problem, Sample
 from halo_forge.verifiers.base import JudgeContext
+
+_OUTPUT_BYTES = 64 * 1024**2  # the tests of a real project may log megabytes
 
 
 class CommitVerifier(ProjectVerifier):
@@ -54,6 +57,9 @@ class CommitVerifier(ProjectVerifier):
         linked = replace(project, build=f"{linking}\n{project.build or ''}")
         command = project_command(linked, {**changed, **with_tests}, self._limits(problem), (), {})
         return TestRun.of(self.surroundings.run(original, dependencies, command))
+
+    def _limits(self, problem: Problem) -> ResourceLimits:
+        return replace(super()._limits(problem), output_bytes=_OUTPUT_BYTES)
 
     def _is_patch(self, sample: Sample) -> bool:
         # A file of answers does not say which form they have.
