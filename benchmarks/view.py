@@ -261,7 +261,7 @@ def measure_watching(tab: Page, result: Path) -> None:
             used = (cpu_s(server) - of_server, sum(browser_cpu_s(of_browser).values()))
             shares = [seconds / (time.monotonic() - started) for seconds in used]
             print(f"  watching: server {shares[0]:.2%} of a CPU, {peak_mb(server):.0f} MB; browser {shares[1]:.2%}")
-            print(f"    {tab.locator('.tiles div', has_text='judged').inner_text()!r}")
+            print(f"    {tab.locator('p.running').inner_text()!r}")
         unlock(held)
 
 

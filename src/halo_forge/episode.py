@@ -128,6 +128,8 @@ class Step(HasUsage):
     Attributes:
         text: the reply without its thinking and its tool calls.
         format_error: for a reply without a usable call, the message with which the model was told so.
+        rejected_calls: the tool calls of such a reply as the model sent them, for a reader; ``None`` if it had none, if
+            the server did not pass them on, and in the runs of earlier releases.
         is_dropped: whether the reply is left out of the conversation, so that the model sees only `format_error`.
         is_cut: whether the reply reached the token limit.
         n_tokens, prompt_tokens, think_tokens: as in `halo_forge.types.Sample`, for this reply alone.
@@ -160,6 +162,7 @@ class Step(HasUsage):
     aside: SideStepKind | None = None
     told: str | None = None
     request: StoredRequest | None = field(default=None, repr=False)
+    rejected_calls: str | None = None
 
     @property
     def is_withheld(self) -> bool:

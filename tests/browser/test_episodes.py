@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import queue
+import shutil
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -64,7 +65,7 @@ def address(request: pytest.FixtureRequest, folder: Path, server: str) -> str:
 
 
 def names(tab: Any) -> Any:
-    return tab.locator("table.episodes tbody th")
+    return tab.locator("table.episodes tbody th a")
 
 
 def test_the_table_is_sorted_filtered_and_searched(browser: Any, address: str) -> None:
@@ -144,7 +145,11 @@ def test_picked_runs_are_compared_in_columns_also_on_a_phone(browser: Any, serve
     tab.get_by_label("Compare weak.json").check()
     tab.get_by_label("Compare strong.json").check()
     tab.get_by_role("button", name="Compare the ticked runs").click()
+    expect(tab.locator("table.episodes .group")).to_have_text(["weak", "strong"])
+    expect(tab.locator(".baseline")).to_contain_text("Baseline: weak, the older run.")
+    tab.get_by_role("link", name="Swap").click()
     expect(tab.locator("table.episodes .group")).to_have_text(["strong", "weak"])
+    expect(tab.locator(".baseline")).to_have_text("Baseline: strong. Swap")
     assert tab.evaluate("document.documentElement.scrollWidth") == 390
     tab.locator("#episodes tr", has_text="finished").get_by_role("link", name="2", exact=True).click()
     expect(tab.locator("#model-filter")).to_have_value("weak")
@@ -153,6 +158,53 @@ def test_picked_runs_are_compared_in_columns_also_on_a_phone(browser: Any, serve
     expect(tab.get_by_label("Final diff")).to_have_count(2)
     assert tab.evaluate("document.querySelector('dialog').scrollWidth") <= 390
     page.check()
+
+
+def test_repeated_steps_are_folded_and_a_link_unfolds_them(browser: Any, address: str) -> None:
+    page = Watched.opened(browser, f"{address}#problem=loops")
+    tab = page.tab
+    expect(tab.locator("dialog .speaker a:visible")).to_have_text(["Step 1"])
+    expect(tab.locator(".repeated > details > summary")).to_have_text(
+        "steps 2 to 5 repeat step 1, with the same results"
+    )
+    said = tab.locator("dialog .columns").all_inner_texts()
+    assert ["".join(said).count(words) for words in ("changed nothing", "change", "empty")] == [1, 1, 0]
+    tab.get_by_role("link", name="step 3", exact=True).click()
+    expect(tab.get_by_role("link", name="Step 3", exact=True)).to_be_in_viewport()
+    page.check()
+
+
+@pytest.mark.parametrize("width", [390, 1400])
+def test_the_names_of_columns_stay_in_sight(browser: Any, server: str, width: int) -> None:
+    address = f"{server}page?run=weak.json&run=strong.json"
+    page = Watched.opened(browser, address, viewport={"width": width, "height": 180})
+    tab = page.tab
+    tab.evaluate("document.getElementById('problems').scrollIntoView()")
+    tab.locator("table.episodes tbody tr").last.evaluate("row => row.scrollIntoView({block: 'end'})")
+    expect(tab.get_by_role("button", name="problem", exact=True)).to_be_in_viewport(ratio=1)
+    tab.set_viewport_size({"width": width, "height": 500})
+    tab.goto(f"{address}#problem=fixes&step=3")
+    expect(tab.locator("#step-0-3 .speaker")).to_be_in_viewport()
+    head, title = (tab.locator(one).first.bounding_box() for one in (".detail-head", "h3:has-text('Steps')"))
+    assert title["y"] == pytest.approx(head["y"] + head["height"], abs=2)
+    page.check()
+
+
+def test_the_list_of_runs_refreshes_and_keeps_its_ticks(
+    browser: Any, folder: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(site, "INTERVAL_S", 0.05)
+    monkeypatch.setattr(site, "_PATIENCE", 0)
+    with viewing(tmp_path) as server:
+        page = Watched.opened(browser, server.url)
+        expect(page.tab.locator(".sub")).to_contain_text("no result or run here yet")
+        shutil.copy(folder / "weak.json", tmp_path)
+        page.tab.get_by_label("Compare weak.json").check()
+        shutil.copy(folder / "strong.json", tmp_path)
+        expect(page.tab.get_by_label("Compare strong.json")).not_to_be_checked()
+        expect(page.tab.get_by_label("Compare weak.json")).to_be_checked()
+        expect(page.tab.get_by_label("Compare weak.json")).to_be_focused()
+        page.check()
 
 
 def test_a_live_run_is_followed_to_its_end(browser: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -170,11 +222,13 @@ def test_a_live_run_is_followed_to_its_end(browser: Any, tmp_path: Path, monkeyp
         asked.get(timeout=SOON_S)
         page = Watched.opened(browser, server.url)
         tab = page.tab
-        expect(tab.get_by_label("Warnings")).to_contain_text("UNFINISHED (running, 0 of 1 judged)")
+        expect(tab.locator("p.running")).to_contain_text("0 of 1 judged")
+        expect(tab.get_by_label("Warnings")).to_have_count(0)
         replies.put("<think>Look first.</think>```bash\necho first output\n```")
         row = tab.locator("table.episodes tbody tr")
         expect(row).to_contain_text("running")
         expect(row).to_contain_text("echo first output")
+        expect(row).to_contain_text("Print 1.")
         row.get_by_role("link", name="one").click()
         expect(tab.get_by_label("Output: exit status 0")).to_contain_text("first output")
         tab.get_by_text("Thinking", exact=True).click()
@@ -185,7 +239,7 @@ def test_a_live_run_is_followed_to_its_end(browser: Any, tmp_path: Path, monkeyp
         expect(tab.locator("dialog .outcome")).to_have_text("accepted")
         expect(tab.get_by_label("Messages")).to_contain_text("only solution.py is judged: other.txt")
         expect(tab.get_by_label("Reference")).to_have_text("print(1)")
-        expect(tab.get_by_label("Warnings")).to_have_count(0)
+        expect(tab.locator("p.running")).to_have_count(0)
         expect(tab.locator(".tiles")).to_contain_text("100.0%")
         assert run.result().passed == 1
         page.check()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 from pathlib import Path
 from typing import Any
@@ -136,6 +137,22 @@ def test_filters(browser: Any, folder: Path) -> None:
     page.check()
 
 
+@pytest.mark.parametrize("name", ["one.html", "two.html"])
+def test_the_first_screen_has_the_score_and_the_first_problems_with_their_tasks(
+    browser: Any, folder: Path, name: str
+) -> None:
+    page = Watched.opened(browser, folder / name, viewport={"width": 1400, "height": 900})
+    tab = page.tab
+    expect(tab.locator(".tiles, #summary").get_by_text("pass@1", exact=True)).to_be_in_viewport(ratio=1)
+    expect(tab.locator("#problems li").nth(4)).to_be_in_viewport(ratio=1)
+    expect(tab.locator(".task").first).to_contain_text(re.compile(r"^def has_close_elements\("))
+    tab.get_by_label("Show").select_option("never solved")
+    tab.get_by_role("link", name="Outcomes").click()
+    expect(tab.locator("#h-outcomes")).to_be_in_viewport()
+    expect(tab.get_by_label("Show")).to_have_value("unsolved")
+    page.check()
+
+
 def test_order_and_pages(browser: Any, folder: Path) -> None:
     page = Watched.opened(browser, folder / "two.html")
     tab = page.tab
@@ -198,7 +215,7 @@ def test_without_a_mouse(browser: Any, folder: Path) -> None:
     page = Watched.opened(browser, folder / "two.html")
     tab = page.tab
     tab.keyboard.press("Tab")
-    expect(tab.get_by_role("link", name="Go to the samples")).to_be_focused()
+    expect(tab.get_by_role("link", name="Samples", exact=True)).to_be_focused()
     tab.keyboard.press("Enter")
     tab.get_by_role("button", name="HumanEval/0", exact=True).focus()
     tab.keyboard.press("Tab")
@@ -320,7 +337,7 @@ def test_a_loss_on_two_benchmarks_and_the_way_to_its_samples(browser: Any, tmp_p
     expect(tab.locator(".badge")).to_have_text(["worse", "worse"])
     expect(tab.locator(".badge").first).to_have_css("color", "rgb(179, 38, 30)")
     expect(tab.locator("#resources tbody tr")).to_have_count(2)
-    tab.get_by_role("link", name="Go to the samples").click()
+    tab.get_by_role("link", name="Samples", exact=True).click()
     expect(tab.locator("#h-samples")).to_be_in_viewport()
     tab.get_by_label("Category").select_option("two")
     tab.get_by_role("button", name="two: HumanEval/0", exact=True).click()

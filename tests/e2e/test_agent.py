@@ -100,6 +100,11 @@ def test_each_ending_is_named_and_the_files_are_judged_anyway(halo: CommandLine)
         "recovers": ("finished", "accepted"),
         "unparsed": ("finished", "accepted"),
     }
+    rejected = {
+        name: [step.get("rejected_calls") for step in one["episode"]["steps"]] for name, one in samples(halo).items()
+    }
+    assert rejected["format"] == ['bash {"command": "rm twice', "python {}", None]
+    assert rejected["recovers"][1:] == ['bash {"command": "rm twice.py"}', None, None]
     sent_back = [one for body in asked for message in body["messages"] for one in message.get("tool_calls", ())]
     assert not any("rm twice" in one["function"]["arguments"] or one["function"]["name"] != "bash" for one in sent_back)
     assert "the conversation filled the context; give the model a longer one" in answer.out

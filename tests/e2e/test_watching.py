@@ -17,6 +17,7 @@ CASES = {
     "changed": ("assert f([2, 1]) == 0", "def f(items): items.sort()"),
     "huge": ("assert f() == 0", "def f(): return [10**400, *range(10**5)]"),
     "object": ("assert f() is None", "class A:\n    def __repr__(self): raise SystemExit\ndef f(): return A()"),
+    "lines": ("assert f(\n    58213,\n) == [\n    'expected',\n], 'wrong'", "def f(n): return []"),
     "right": ("assert f() == 1", "def f(): return 1"),
 }
 
@@ -36,16 +37,18 @@ def test_a_failed_assertion_shows_the_value_to_the_user_and_not_to_the_model(hal
     last = {name: line["detail"].strip().rpartition("\n")[2] for name, line in lines.items()}
     assert last["plain"] == f"{RETURNED}, with (58213), returned [58213, {{'a': (1,)}}]"
     assert last["loop"] == f"{RETURNED}, with (2), returned 2"
+    assert lines["lines"]["detail"].startswith(f"{CASES['lines'][0]}\nAssertionError: wrong\n{RETURNED}")
     assert last["changed"] == f"{RETURNED} returned None"
     assert last["object"] == f"{RETURNED} returned <an object>"
     assert last["huge"].startswith(f"{RETURNED} returned [<an integer of 1329 bits>, 0, 1, ")
     assert len(last["huge"]) < 400
     feedback = [line["feedback"] for line in halo.lines("r.tries/errors-2.samples.jsonl")]
     assert len(feedback) == len(CASES) - 1
-    assert not any("58213" in one or RETURNED in one for one in feedback)
+    assert not any(hidden in one for one in feedback for hidden in ("58213", "'expected'", RETURNED))
     shown = halo(*REPORT, "--show", "plain").out
     assert [shown.count(part) for part in ("Write f.", "sample 0, try 2", "verdict: wrong_answer")] == [1, 1, 2]
     assert last["plain"] in shown
+    assert shown.splitlines()[1] == "verdicts of the last tries: 1 wrong_answer"
 
 
 @pytest.mark.smoke
@@ -53,7 +56,7 @@ def test_a_report_prints_finished_and_stopped_runs_in_every_format(halo: Command
     assert halo(*RUN).status == 0
     finished = halo(*REPORT)
     assert "UNFINISHED" not in finished.out
-    assert "wrong_answer   5   changed, huge, loop, object, plain" in finished.out
+    assert "wrong_answer   6   changed, huge, lines, loop, object, …" in finished.out
     assert "did you mean 'plain'?" in halo(*REPORT, "--show", "plan").complaint
     assert "--full is for --show" in halo(*REPORT, "--full").complaint
 

@@ -22,6 +22,16 @@ HOSTILE = [
     "right \u202e to left \u2066 isolated \u200b\u200b\u200b nothing \ufeff",
     "```python\nprint('<script>window.hacked = 1</script>')\n```", "x" * LONG_LINE, "",
 ]  # fmt: skip
+# The same for Markdown. Each is a paragraph of its own, and a page has to show it as the text that it is.
+HOSTILE_MARKDOWN = [
+    "[click](javascript:window.hacked=1) <javascript:window.hacked=1> [data](data:text/html,x)",
+    "![pixel](pixel.png) ![pixel][ref] [a link](elsewhere.html 'title')",
+    "[ref]: pixel.png",
+    "<div onmouseover='window.hacked = 1'><style>@import 'x.css'</style><link rel=stylesheet href=x.css></div>",
+    "<video src=x.mp4 autoplay></video> <meta http-equiv=refresh content='0;url=x.html'> <base href=x/>",
+    "&lt;script&gt; &#60;img src=x&#62; \\<b\\> <!-- a comment -->",
+    *HOSTILE[:4],
+]
 HOSTILE_NAME = "<img src=x onerror='window.hacked=1'>"
 
 

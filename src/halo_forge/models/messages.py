@@ -195,6 +195,7 @@ class Reply(HasUsage):
         prompt_id, index: identify the requested sample.
         style: whether the model answered `Prompt.messages` or continued `Prompt.text`.
         broken_call: what is wrong with a tool call that the model tried to make. There are no `tool_calls` then.
+        broken_call_text: the names and the arguments of those calls as they arrived, if the server passed them on.
         echo: see `Message.echo`.
     """
 
@@ -218,6 +219,7 @@ class Reply(HasUsage):
     echo: JSONObject | None = field(default=None, hash=False)
     cache_write_tokens: int | None = None
     refusal: str | None = None
+    broken_call_text: str | None = None
 
     @property
     def key(self) -> tuple[str, int]:

@@ -2,22 +2,32 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from rich.console import RenderableType
 from rich.text import Text
 
-from halo_forge.episode import Call, EpisodeProgress, Step
+from halo_forge.episode import AgentFormat, Call, EpisodeProgress, Step
 from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import ASIDE_TITLES, episode_warnings
 from halo_forge.report.escaping import printable
 from halo_forge.report.fact_text import FACT_WORDS
 from halo_forge.report.numbers import format_count
 from halo_forge.report.terminal import OUTCOME_STYLES, format_seconds, plain_table
+from halo_forge.report.transcript import (
+    changed_nothing,
+    detail_of,
+    failure_of,
+    missing_reply,
+    repetitions,
+    text_without_command,
+)
 from halo_forge.result import Result, RunState
+from halo_forge.results.failure_facts import Fact
 from halo_forge.results.inspecting import Overview, ProblemSamples
 from halo_forge.store import JudgedSample
-from halo_forge.types import FinishReason, Outcome, Sample, Verdict
+from halo_forge.types import FinishReason, Outcome, Sample
 
 _LISTED_IDS = 5
 _LISTED_EPISODES = 32  # as many as a run plays at once by default
@@ -76,50 +86,58 @@ def _is_running(result: Result) -> bool:
 
 
 class ProblemView:
-    """Words the samples of one problem. Each verdict comes last, where a terminal leaves it in sight."""
+    """Words the samples of one problem. The output starts with the verdict, and so does each sample."""
 
     def __init__(self, *, is_full: bool) -> None:
-        """Unless `is_full`, the middle of long prompts, thinking and outputs is left out."""
+        """Unless `is_full`, repeated steps are left out, and so is the middle of long texts."""
         self._is_full = is_full
 
     def lines(self, result: Result, problem: ProblemSamples) -> Iterator[Text]:
         """The whole output, top to bottom."""
         state = "" if result.unfinished is None else f" (unfinished: {result.unfinished})"
         yield Text.assemble((problem.id, "bold"), f" in {result.path}{state}")
+        is_single = len(problem.judged) == 1 and not (problem.waiting or problem.playing)
+        if is_single:
+            yield from self._verdict(problem.judged[0][1])
+        elif problem.judged:
+            yield _verdict_counts(problem)
         if problem.prompt is not None:
             yield from self._section("prompt", self._shortened(problem.prompt))
         for number, one in problem.judged:
-            yield from self._judged(one, number if result.most_tries > 1 else None)
+            yield _title(one.sample, number if result.most_tries > 1 else None)
+            if not is_single:
+                yield from self._verdict(one)
+            yield from self._sample(one.sample)
         for sample in problem.waiting:
             yield _title(sample, None)
+            yield Text("not judged yet", "bold")
             yield from self._sample(sample)
-            yield Text("\nnot judged yet", "bold")
         for index, steps in problem.playing.items():
             state = "being played" if _is_running(result) else "interrupted"
             yield Text(f"\n── episode {index}: {state}, {pluralise(len(steps), 'step')} so far", "bold")
-            yield from self._steps(steps, "still running" if _is_running(result) else "interrupted")
+            form = AgentFormat.TEXT if result.setting("sampling", "agent", "format") == "text" else AgentFormat.TOOLS
+            yield from self._steps(steps, form, "still running" if _is_running(result) else "interrupted")
         if not (problem.judged or problem.waiting or problem.playing):
             yield Text("\nThe run has no reply of the model for this problem yet.")
 
-    def _judged(self, one: JudgedSample, try_number: int | None) -> Iterator[Text]:
-        yield _title(one.sample, try_number)
-        if one.sample.feedback is not None:
-            yield from self._section("feedback", self._shortened(one.sample.feedback))
-        yield from self._sample(one.sample)
-        yield _verdict_line(one.verdict)
-        if one.verdict.detail.strip():
-            yield _indented(one.verdict.detail)
+    def _verdict(self, one: JudgedSample) -> Iterator[Text]:
+        yield _verdict_line(one)
+        if (detail := detail_of(one.sample, one.verdict)).strip():
+            yield _indented(detail)
         if one.verdict.stdout:
             yield from self._section("its output", self._shortened(one.verdict.stdout))
 
     def _sample(self, sample: Sample) -> Iterator[Text]:
+        if sample.feedback is not None:
+            yield from self._section("feedback", self._shortened(sample.feedback))
         if sample.episode is not None:
-            yield from self._steps(sample.episode.for_readers().steps, "no output is stored")
+            yield from self._steps(sample.episode.for_readers().steps, sample.episode.format, "no output is stored")
             if warnings := episode_warnings(sample.episode):
                 yield from self._section("warnings", "\n".join(warnings))
             if sample.episode.last_words is not None:
                 yield from self._section("the agent program's last words", sample.episode.last_words)
-            yield from self._section("changes", sample.text or "(none)")
+            if sample.text.strip():
+                yield from self._section("changes", sample.text)
         else:
             if sample.reasoning:
                 yield from self._section("thinking", self._shortened(sample.reasoning))
@@ -127,28 +145,38 @@ class ProblemView:
         if sample.refusal is not None:
             yield from self._section("the server refused", sample.refusal)
 
-    def _steps(self, steps: Sequence[Step], without_output: str) -> Iterator[Text]:
+    def _steps(self, steps: Sequence[Step], form: AgentFormat, without_output: str) -> Iterator[Text]:
+        folds = () if self._is_full else repetitions(steps)
+        folded = {number: fold for fold in folds for number in range(fold.first, fold.last + 1)}
         for number, step in enumerate(steps, 1):
-            facts = [] if step.aside is None else [ASIDE_TITLES[step.aside]]
-            facts += [] if step.n_tokens is None else [pluralise(step.n_tokens, "token")]
-            facts += [] if step.duration_s is None else [format_seconds(step.duration_s)]
-            facts += ["cut at the token limit"] if step.is_cut else []
-            yield Text.assemble((f"\nstep {number}", "bold"), (f"  {', '.join(facts)}", "dim"))
-            if step.told:
-                yield _indented("the program's message:", "dim")
-                yield _indented("\n".join(f"│ {line}" for line in self._shortened(step.told).split("\n")), "dim")
-            if step.reasoning:
-                yield _indented(f"thinking: {self._shortened(step.reasoning)}", "dim italic")
-            if step.text.strip():
-                yield _indented(self._shortened(step.text))
-            if step.format_error is not None:
-                yield _indented(f"format error: {self._shortened(step.format_error)}", "yellow")
-            for call in step.calls:
-                yield from self._call(call, without_output)
+            if number not in folded:
+                yield _step_title(step, number)
+                yield from self._step(step, form, without_output)
+            elif number == folded[number].first:
+                yield Text.assemble((f"\n{folded[number]}", "bold yellow"), ("  --full shows them", "dim"))
+
+    def _step(self, step: Step, form: AgentFormat, without_output: str) -> Iterator[Text]:
+        if step.told:
+            yield _indented("the program's message:", "dim")
+            yield _indented("\n".join(f"│ {line}" for line in self._shortened(step.told).split("\n")), "dim")
+        if step.reasoning:
+            yield _indented(f"thinking: {self._shortened(step.reasoning)}", "dim italic")
+        if (text := text_without_command(step, form)).strip():
+            yield _indented(self._shortened(text))
+        if step.rejected_calls:
+            yield _indented(f"rejected call: {self._shortened(step.rejected_calls)}", "cyan")
+        if (why := missing_reply(step)) is not None:
+            yield _indented(f"({why})", "dim")
+        if step.format_error is not None:
+            yield _indented(f"format error: {self._shortened(step.format_error)}", "yellow")
+        for call in step.calls:
+            yield from self._call(call, without_output)
 
     def _call(self, call: Call, without_output: str) -> Iterator[Text]:
         prompt = "$ " if call.is_command else ""
         yield _indented(f"{prompt}{self._shortened(call.shown)}", "cyan")
+        if (failure := failure_of(call)) is not None:
+            yield _indented(f"failed: {failure}", "red")
         if call.output is not None:
             yield _indented(self._shortened(call.output), depth=2)
         else:  # only a command that submits has an exit status and no output
@@ -195,7 +223,26 @@ def _title(sample: Sample, try_number: int | None) -> Text:
     return Text(f"\n── {name}: {', '.join(facts)}".removesuffix(": "), "bold")
 
 
-def _verdict_line(verdict: Verdict) -> Text:
+def _step_title(step: Step, number: int) -> Text:
+    facts = [] if step.aside is None else [ASIDE_TITLES[step.aside]]
+    facts += [] if step.n_tokens is None else [pluralise(step.n_tokens, "token")]
+    facts += [] if step.duration_s is None else [format_seconds(step.duration_s)]
+    facts += ["cut at the token limit"] if step.is_cut else []
+    return Text.assemble((f"\nstep {number}", "bold"), (f"  {', '.join(facts)}", "dim"))
+
+
+def _verdict_counts(problem: ProblemSamples) -> Text:
+    """How many samples have each outcome. Of several tries, the last one counts."""
+    outcomes = {one.sample.index: one.verdict.outcome for _, one in problem.judged}
+    counts = Counter(outcomes.values()).most_common()
+    parts = (Text(f"{count} {outcome.value}", OUTCOME_STYLES[outcome]) for outcome, count in counts)
+    title = "verdicts" if len(outcomes) == len(problem.judged) else "verdicts of the last tries"
+    return Text.assemble((f"{title}: ", "bold"), Text(", ").join(parts))
+
+
+def _verdict_line(one: JudgedSample) -> Text:
+    verdict = one.verdict
     has_count = verdict.tests_total is not None and verdict.outcome is not Outcome.JUDGE_ERROR
     tests = f", {verdict.tests_passed} of {pluralise(verdict.tests_total or 0, 'test')} passed" if has_count else ""
-    return Text.assemble(("\nverdict: ", "bold"), (verdict.outcome.value, OUTCOME_STYLES[verdict.outcome]), tests)
+    why = f", {FACT_WORDS[Fact.NO_CHANGE][0]}" if changed_nothing(one.sample, verdict) else tests
+    return Text.assemble(("verdict: ", "bold"), (verdict.outcome.value, OUTCOME_STYLES[verdict.outcome]), why)

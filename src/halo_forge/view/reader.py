@@ -1,4 +1,4 @@
-"""Follows the files of one run, whether it is running or finished. Each line is read once, and no text is kept."""
+"""Follows the files of one run, whether it is running or finished. Each line is read once, and no answer is kept."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from pathlib import Path
 from halo_forge.episode import EpisodeProgress
 from halo_forge.errors import ResultFileError, StoreError, quote_path
 from halo_forge.problems.jsonl import StoredProblem, parse_stored
+from halo_forge.report.html.task_starts import READ_CHARS
 from halo_forge.result import Result, RunState
 from halo_forge.results.beside import ResultEvidence, StoredAnswer, mismatch, no_prompts, no_samples, scope_of
 from halo_forge.results.failure_facts import outline_of
@@ -131,7 +132,10 @@ class RunReader:
                 stored = _decode_problem(raw)
             except ValueError:
                 continue
-            self._problems[stored.id] = replace(stored, prompt="", tests=None, cases=(), original=None, reference=None)
+            start = stored.prompt[:READ_CHARS]
+            self._problems[stored.id] = replace(
+                stored, prompt=start, tests=None, cases=(), original=None, reference=None
+            )
             self._problem_offsets[stored.id] = offset
 
     def result(self) -> Result:
@@ -147,7 +151,7 @@ class RunReader:
         return results[0]
 
     def evidence(self) -> ResultEvidence:
-        """All samples and problems, without their texts."""
+        """All samples and problems, without their texts except the start of each prompt."""
         answers = tuple(self._with_later_tries(key) for key in self._tries[0].answers)
         gaps: list[str] = []
         if self._state is None:

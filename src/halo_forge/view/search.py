@@ -49,6 +49,6 @@ def searched_texts(sample: Sample, verdict: Verdict | None = None) -> Iterator[s
     if verdict is not None:
         yield from (verdict.detail, verdict.stdout)
     for step in () if sample.episode is None else sample.episode.steps:
-        yield from (step.text, step.reasoning, step.format_error)
+        yield from (step.text, step.reasoning, step.format_error, step.rejected_calls)
         for call in step.calls:
             yield from (call.shown, call.output)

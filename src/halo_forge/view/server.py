@@ -124,6 +124,8 @@ class ViewServer(socketserver.ThreadingTCPServer):
                 return _html(site.list_of_runs())
             case "page":
                 return _html(site.page(runs)) if runs else _redirect("runs")
+            case "compare":  # the order goes into the address, so that it stays as it is while the runs change
+                return _redirect(page_address(*site.oldest_first(runs)) if runs else "runs")
             case "changes":
                 return _json(site.selection(runs).changes(first.get("seen")))
             case "problem":

@@ -14,17 +14,20 @@ from halo_forge.comparison import Comparison, Leaderboard, tabulate
 from halo_forge.errors import HaloForgeError, ResultFileError, quote_path
 from halo_forge.report.html import evidences_of, raft_to_html, runs_to_html, to_served_html
 from halo_forge.report.html.packing import problem_content, unjudged_rows
-from halo_forge.report.html.runs import ListedRun
+from halo_forge.report.html.runs import Baseline, ListedRun, page_address
+from halo_forge.report.resource_text import model_names
 from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence, joined_id
 from halo_forge.results.raft_run import RaftRun, is_summary, read_run
 from halo_forge.types import JSONObject
+from halo_forge.view.ages import changed_at, started_at
 from halo_forge.view.catalogue import RAFT_SUMMARY, Catalogue
 from halo_forge.view.reader import RunReader
 from halo_forge.view.search import SearchTerm
 
 INTERVAL_S = 2.0  # between a page's questions about changes
 _PATIENCE = 100  # a page waits this many times as long as its last update took, which limits the cost of watching
+_LONGEST_PAUSE_S = 60.0
 _KEPT_SELECTIONS = 4  # their runs stay in memory
 
 
@@ -39,6 +42,7 @@ class Site:
         self.catalogue = catalogue
         self._readers = WeakValueDictionary[Path, RunReader]()
         self._unfinished: list[RunReader] = []  # kept, because the list of runs needs all their samples
+        self._list_s = 0.0  # the CPU time of the last list of runs
         self._selection = functools.lru_cache(_KEPT_SELECTIONS)(self._new_selection)
 
     def _reader(self, path: Path) -> RunReader:
@@ -48,7 +52,7 @@ class Site:
         return reader
 
     def _new_selection(self, paths: tuple[Path, ...]) -> Selection:
-        return Selection([self._reader(path) for path in paths], has_list=not self.catalogue.is_one_run)
+        return Selection([self._reader(path) for path in paths], self.catalogue)
 
     def _paths(self, names: Sequence[str]) -> tuple[Path, ...]:
         paths = [self.catalogue.path(name) for name in dict.fromkeys(names)]
@@ -59,6 +63,10 @@ class Site:
     def selection(self, names: Sequence[str]) -> Selection:
         """The runs with these names. Raises `UnknownRun`."""
         return self._selection(self._paths(names))
+
+    def oldest_first(self, names: Sequence[str]) -> list[str]:
+        """The names in the order in which their runs started. Raises `UnknownRun`."""
+        return sorted(names, key=lambda name: started_at(*self._paths([name])))
 
     def page(self, names: Sequence[str]) -> bytes:
         """The report of one run, or of several side by side."""
@@ -77,31 +85,34 @@ class Site:
 
     def list_of_runs(self) -> bytes:
         """The page on which the user picks runs."""
+        started = time.thread_time()
         unfinished: list[RunReader] = []
         runs = [self._listed(name, unfinished) for name in self.catalogue.names()]
         self._unfinished = unfinished
-        return runs_to_html(self.catalogue.folder.name, runs)
+        # The faster of two, because the first list also pays for reading the unfinished runs.
+        before, self._list_s = self._list_s, time.thread_time() - started
+        return runs_to_html(self.catalogue.folder.name, runs, _pause_after(min(before, self._list_s)))
 
     def _listed(self, name: str, unfinished: list[RunReader]) -> ListedRun:
         try:
             (path,) = self._paths([name])
             if (raft := _raft_run(path)) is not None:
-                return ListedRun(name, _changed_at(path), raft)
+                return ListedRun(name, changed_at(path), raft)
             reader = self._reader(path)
             reader.update(samples=False)
             if reader.result().unfinished is not None:
                 unfinished.append(reader)
-            return ListedRun(name, _changed_at(path), reader.result())
+            return ListedRun(name, changed_at(path), reader.result())
         except (HaloForgeError, OSError) as error:
             return ListedRun(name, None, str(error))
 
 
 class Selection:
-    """The runs that one page shows."""
+    """The runs that one page shows. The first is the baseline."""
 
-    def __init__(self, readers: Sequence[RunReader], *, has_list: bool) -> None:
+    def __init__(self, readers: Sequence[RunReader], catalogue: Catalogue) -> None:
         self.readers = readers
-        self._has_list = has_list
+        self._catalogue = catalogue
         self._by_path = {str(reader.path): reader for reader in readers}
         self._compared: Comparison | Leaderboard | None = None
         self._page_s = 0.0  # the CPU time of the last page
@@ -112,7 +123,8 @@ class Selection:
 
     def _compare(self) -> Comparison | Leaderboard:
         # The user has picked these runs. If they are not comparable, the page says why.
-        self._compared = tabulate([reader.result() for reader in self.readers], force=True)
+        results = [reader.result() for reader in self.readers]
+        self._compared = tabulate(results, baseline=results[0].path, force=True)
         return self._compared
 
     def _results_version(self) -> str:
@@ -132,7 +144,21 @@ class Selection:
             pause = _PATIENCE * min(before, self._page_s)
             return {"results": version, "interval": INTERVAL_S, "pause": pause, "patience": _PATIENCE}
 
-        return to_served_html(compared, evidences, server, has_list=self._has_list)
+        has_list = not self._catalogue.is_one_run
+        return to_served_html(compared, evidences, server, has_list=has_list, baseline=self._baseline(compared))
+
+    def _baseline(self, compared: Comparison | Leaderboard) -> Baseline | None:
+        paths = [reader.path for reader in self.readers]
+        others = {}
+        for model, column in zip(model_names(compared), self._columns(), strict=True):
+            if model != compared.baseline:
+                first = column[0][1].path
+                ordered = [first, *(path for path in paths if path != first)]
+                others[model] = page_address(*(path.relative_to(self._catalogue.folder).as_posix() for path in ordered))
+        if not others:
+            return None
+        own, *later = map(started_at, paths)
+        return Baseline(compared.baseline, own < min(later), others)
 
     def changes(self, seen: str | None) -> JSONObject:
         """The version of the runs, and the episodes without a verdict unless that version is the one `seen`."""
@@ -144,7 +170,7 @@ class Selection:
             self._update()
             parts = self._evidences(lambda reader, _: ResultEvidence(unjudged=reader.unjudged()))
             news["unjudged"] = unjudged_rows(parts)
-        return {**news, "pause": min(60.0, max(INTERVAL_S, _PATIENCE * (time.thread_time() - started)))}
+        return {**news, "pause": _pause_after(time.thread_time() - started)}
 
     def problem(self, shown_id: str) -> JSONObject:
         """The whole texts of one problem, and of each result's samples of it."""
@@ -195,11 +221,9 @@ def _digest(value: object) -> str:
     return hashlib.sha256(repr(value).encode()).hexdigest()[:16]
 
 
-def _changed_at(result: Path) -> float:
-    """When a run last wrote one of its files."""
-    stem = result.name.removesuffix(".json")
-    paths = [result, *(result.with_name(stem + end) for end in (".run.json", ".samples.jsonl", ".steps.jsonl"))]
-    return max(path.stat().st_mtime for path in paths if path.exists())
+def _pause_after(cpu_s: float) -> float:
+    """How long a page waits after a question whose answer took this much CPU time."""
+    return min(_LONGEST_PAUSE_S, max(INTERVAL_S, _PATIENCE * cpu_s))
 
 
 def _raft_run(path: Path) -> RaftRun | None:

@@ -23,6 +23,7 @@ from halo_forge.report.chart_data import curves, outcome_counts
 from halo_forge.report.html import to_html
 from halo_forge.report.html.charts import Line, line_chart, outcome_chart, pass_at_k_chart
 from halo_forge.report.html.packing import LARGEST_BYTES, Packed, pack
+from halo_forge.report.html.task_starts import task_starts
 from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence, StoredAnswer
 from halo_forge.results.failure_facts import outline_of
@@ -171,9 +172,9 @@ def test_charts_are_well_formed_and_inside_their_frame() -> None:
 
 
 @pytest.mark.parametrize(("samples", "has_chart"), [(4, False), (5, True)])
-def test_outcomes_and_samples_come_first_and_a_chart_needs_some_points(samples: int, has_chart: bool) -> None:
+def test_samples_and_outcomes_come_first_and_a_chart_needs_some_points(samples: int, has_chart: bool) -> None:
     page = to_html(build_comparison([result("a", [(samples, 1)] * 3)], "a", (1,)), [evidence("x")]).decode()
-    assert page.index('id="outcomes"') < page.index('id="samples"') < page.index('id="curves"')
+    assert page.index('id="samples"') < page.index('id="outcomes"') < page.index('id="curves"')
     assert ('aria-label="pass@k for each k' in page) == has_chart
 
 
@@ -203,6 +204,43 @@ def test_what_makes_the_numbers_doubtful_is_in_red() -> None:
     assert 'section class="warning"' not in to_html(one(), [ResultEvidence()]).decode()
 
 
+@pytest.mark.parametrize(("state", "is_red"), [("running", False), ("stopped", True)])
+def test_a_running_run_is_not_red_but_a_stopped_one_is(state: str, is_red: bool) -> None:
+    caveat = {"kind": "unfinished", "what": f"UNFINISHED ({state}, 12 of 20 judged): the rates may mislead"}
+    early = changed(result("a", PAIRS), unfinished={"state": state, "judged": 12, "wanted": 20}, caveats=[caveat])
+    for results in ([early], [result("b", PAIRS), early]):
+        page = to_html(build_comparison(results, results[0].name, (1,)), [ResultEvidence()] * len(results)).decode()
+        assert ('section class="warning"' in page, '<progress value="12" max="20"' in page) == (is_red, not is_red)
+        assert page.count("the rates may mislead") == 1
+
+
+def test_what_nobody_acts_on_is_left_out() -> None:
+    def body(*hashes: str) -> str:
+        runs = [{"sampling": {"stop": [], "agent": {"prompts": f"ours {one}"}}} for one in hashes]
+        results = [changed(result(f"r{at}", [(1, 1), (1, 0)]), run=run) for at, run in enumerate(runs)]
+        page = to_html(build_comparison(results, "r0", (1, 5)), [ResultEvidence()] * len(runs)).decode()
+        return page.partition("<body>")[2].partition("<script")[0]
+
+    first, second = "0123456789abcdef", "fedcba9876543210"
+    for same in (body(first), body(first, first)):
+        assert "<td>ours</td>" in same
+        assert [text for text in (first, "n/a", "pass@5", "<dt>solved", "sampling.stop") if text in same] == []
+    assert f"ours {second}" in body(first, second)  # here the hash is all that shows the difference
+
+
+def test_a_task_starts_after_imports_and_after_what_most_prompts_start_with() -> None:
+    rules = "Follow the rules.\n\n"
+    prompts = {
+        "a": f"{rules}# Add\nWrite `add`.",
+        "b": f"{rules}from x import y\n\ndef b():",
+        "c": "long " * 999,
+        "d": rules,
+    }
+    starts = task_starts(prompts)
+    assert starts == {"a": "Add Write add.", "b": "def b():", "c": "long " * 40 + "…", "d": "Follow the rules."}
+    assert task_starts({"a": prompts["a"]}) == {"a": "Follow the rules. Add Write add."}
+
+
 HARDWARE: JSONObject = {
     "gpu_energy_wh": None, "peak_memory_gb": 1.25, "energy_source": {"cpu": "RAPL", "gpu": None},
     "phases": {"generation": {"cpu_energy_wh": 2.5}}, "reasons": {"gpu_energy_wh": "there is no GPU"},
@@ -227,7 +265,7 @@ def test_no_hardware(value: object) -> None:
     assert b'id="hardware"' not in to_html(one(hardware=value), [ResultEvidence()])
 
 
-def test_two_results_are_columns_and_their_finding_is_stated_once() -> None:
+def test_two_results_are_rows_and_their_finding_is_stated_once() -> None:
     results = [result("base", [(1, 1)] * 20), result("new", [(1, 0)] * 20)]
     loss, gain = (
         to_html(build_comparison(results, name, (1,)), [ResultEvidence()] * 2).decode() for name in ("base", "new")
@@ -236,7 +274,7 @@ def test_two_results_are_columns_and_their_finding_is_stated_once() -> None:
     assert "<h1>base is better than new: +100.0 pts" in gain
     text = loss.partition("<body>")[2].partition("<script")[0]
     assert (text.count("100.0 pts"), text.count("paired p"), text.count("istinguishable")) == (1, 1, 0)
-    assert re.search(r"<thead>.*?base</th>.*?new</th></tr></thead>", text)
+    assert re.search(r'<th scope="row">.*?base\s*</th>.*?<th scope="row">.*?new\s*</th>', text, re.DOTALL)
 
 
 def test_limits_and_what_a_pass_proves_are_not_red() -> None:

@@ -26,7 +26,7 @@ FAILED = replace(EXITED, exit_code=1)
 DONE = Reply("", 0, "Done.", finish_reason=FinishReason.STOP)
 LISTS = replace(DONE, text="", tool_calls=(ToolCall("", "sh", {"line": "ls"}),))
 FULL = replace(DONE, text="", finish_reason=FinishReason.CONTEXT)
-BROKEN = replace(DONE, text="<call", broken_call="It is cut.")
+BROKEN = replace(DONE, text="<call", broken_call="It is cut.", broken_call_text="read {")
 
 
 class Game:
@@ -121,6 +121,7 @@ def test_a_broken_call_is_recorded_and_asked_again_up_to_a_limit() -> None:
     game.turn(game.turn(START))
     episode = game.controller.transcript.episode()
     assert [step.format_error is not None for step in episode.steps] == [True, False, True, True, True]
+    assert [step.rejected_calls for step in episode.steps[:2]] == ["read {", None]
     assert [message.role for message in conversation(episode)] == ["system", "user", "assistant", "tool"]
     assert game.controller.ending(EXITED) is Ending.FORMAT_ERRORS
 

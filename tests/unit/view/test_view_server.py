@@ -24,6 +24,7 @@ from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Language, Problem
 from halo_forge.view.catalogue import Catalogue
+from halo_forge.view.site import Site
 from support.raft_summaries import summary
 from support.storing import files_in, judge, sample
 from support.viewing import viewing
@@ -228,3 +229,27 @@ def test_the_command_prints_its_address_and_refuses_a_taken_port(folder: Path) -
     assert server.returncode == 130
     assert (second.returncode, second.stderr.count("\n")) == (2, 1)
     assert "choose another --port" in second.stderr
+
+
+def test_the_run_that_started_first_is_the_baseline_whatever_the_times_of_its_files(
+    folder: Path, tmp_path: Path
+) -> None:
+    copy = Path(shutil.copytree(folder, tmp_path / "copy"))
+    (copy / "one.json").touch()
+    site = Site(Catalogue(str(copy)))
+    assert site.oldest_first(["zero.json", "one.json"]) == ["one.json", "zero.json"]
+    with viewing(copy) as server:
+        assert get(server.url, "compare", run=["one.json", "../outside.json"])[0] == 404
+
+
+def test_a_model_on_several_benchmarks_can_become_the_baseline(folder: Path, tmp_path: Path) -> None:
+    names = [f"{model}-{benchmark}.json" for model in "ab" for benchmark in ("one", "zero")]
+    for name in names:
+        result = json.loads((folder / name[2:]).read_text())
+        result["run"]["model"]["name"] = name[0]
+        (tmp_path / name).write_text(json.dumps(result))
+    site = Site(Catalogue(str(tmp_path)))
+    page = site.page(names).decode()
+    (address,) = re.findall(r'href="([^"]+)">Swap', page)
+    assert "Baseline: <b>a</b>" in page
+    assert "Baseline: <b>b</b>" in site.page(re.findall(r"run=([\w.-]+)", address)).decode()

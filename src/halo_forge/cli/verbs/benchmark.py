@@ -267,7 +267,7 @@ class ReportOptions(Options):
     show: Annotated[
         str | None, typer.Option(metavar="ID", help="Print the samples or episodes of the problem with this id.")
     ] = None
-    full: Annotated[bool, typer.Option("--full", help="With --show, print long outputs whole.")] = False
+    full: Annotated[bool, typer.Option("--full", help="With --show, print all steps and outputs.")] = False
     format_: Annotated[
         OutputFormat | None,
         typer.Option("--format", help="What to print.", show_default="table, unless a file is written"),

@@ -107,6 +107,7 @@ class Stream:
                 prompt_tokens=counts["prompt_n"] + (cached or 0) if counts else None,
                 cached_tokens=cached,
                 broken_call=UNPARSED_CALL,
+                broken_call_text=self._calls.as_text(),
             )
         )
 
@@ -139,6 +140,7 @@ class Stream:
                 reasoning=reasoning,
                 tool_calls=calls,
                 broken_call=broken_call,
+                broken_call_text=broken_call and self._calls.as_text(),
                 echo=echo or None,
                 cached_tokens=None if prompt.lane is None else cached,
             )

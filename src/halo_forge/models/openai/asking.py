@@ -335,6 +335,7 @@ class Asker:
             anomalies=anomalies or None,
             tool_calls=choice.tool_calls,
             broken_call=choice.broken_call,
+            broken_call_text=choice.broken_call_text,
             echo=choice.echo,
             **choice.usage.fields(),
         )

@@ -58,6 +58,7 @@ class Choice:
     at_end_of_context: bool = False  # the server says that its context ended the answer
     tool_calls: tuple[ToolCall, ...] = ()
     broken_call: str | None = None
+    broken_call_text: str | None = None
     echo: JSONObject | None = None
 
 
@@ -129,7 +130,10 @@ class ReplyReader:
         )
         if self._has_tools:
             echo = pieces.other_echo or pieces.chat_echo.finish(text, reasoning)
-            choice = replace(choice, tool_calls=calls, broken_call=broken_call, echo=echo or None)
+            sent = broken_call and pieces.calls.as_text()
+            choice = replace(
+                choice, tool_calls=calls, broken_call=broken_call, broken_call_text=sent, echo=echo or None
+            )
         if text.strip() or choice.tool_calls or choice.broken_call or finish is FinishReason.FILTERED:
             return choice
         return self._without_answer(choice, has_looped=pieces.reason == LOOPED)

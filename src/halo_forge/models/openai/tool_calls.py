@@ -115,6 +115,10 @@ class CallReader:
             calls += [ToolCall("", call.name, arguments) for arguments in further]
         return tuple(calls), None
 
+    def as_text(self) -> str | None:
+        """The name and the unparsed arguments of each call, to show a broken one; ``None`` without calls."""
+        return "\n".join(f"{call.name} {''.join(call.arguments)}" for call in self._calls) or None
+
     def _without_repeats(self) -> Iterator[_Chunks]:
         """The calls, without the closing chunks that repeat a streamed call under a new id."""
         for earlier, call in zip([None, *self._calls], self._calls, strict=False):

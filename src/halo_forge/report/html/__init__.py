@@ -5,12 +5,13 @@
 - `raft`: the same for a RAFT run; such a page has no list of samples
 - `runs`: the list of runs, for `halo-forge view`, which serves the same pages without the texts of the samples
 - `episodes`: an agent's sections, and its episodes as data
+- `markdown`, `task_starts`: Markdown as a tree of texts, and the line that stands for a task in a list
 - `charts`: the charts, as SVG within the page
 - `packing`: the samples as data within the page, cut if necessary
 - `parts`: sections, SVG elements and texts that are safe to insert
 
 The browser gets ``page.html.j2``, ``style.css`` and ``app/``. Text from a model is untrusted. It is in the page only as
-compressed data, and the page's script inserts it as text nodes, never as markup. The two samples on the page of a RAFT
+data, and the page's script inserts it as text nodes, never as markup. The two samples on the page of a RAFT
 run are escaped. If that ever fails, the CSP still blocks all other scripts and all requests.
 
 Limits: browsers older than Chrome 80, Firefox 113 and Safari 16.4 show everything except the samples.
@@ -36,8 +37,9 @@ from halo_forge.report.html.build import Content, build
 from halo_forge.report.html.charts import colour
 from halo_forge.report.html.leaderboard import leaderboard_content
 from halo_forge.report.html.packing import pack, page_index
+from halo_forge.report.html.parts import without_empty_columns
 from halo_forge.report.html.raft import raft_content
-from halo_forge.report.html.runs import ListedRun, runs_content
+from halo_forge.report.html.runs import Baseline, ListedRun, runs_content
 from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence, evidence_of, joined_evidence
 from halo_forge.results.raft_run import RaftRun
@@ -45,9 +47,10 @@ from halo_forge.types import JSONObject
 from halo_forge.version import __version__
 
 _SCRIPTS = (
-    *("theme", "text", "highlight", "diff", "data", "filters", "links"),
-    *("episode", "detail", "table", "list", "follow", "start"),
+    *("theme", "text", "highlight", "markdown", "diff", "data", "filters", "links"),
+    *("episode", "steps", "detail", "table", "list", "refresh", "follow", "start"),
 )
+_SCRIPTS_OF_RUNS = ("theme", "refresh", "runs")
 
 
 def evidences_of(
@@ -62,7 +65,7 @@ def evidences_of(
 def to_html(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence]) -> bytes:
     """The HTML report of one result, or of several side by side. `evidences` has one entry per row."""
     packed = pack(comparison, evidences)
-    return _page(_content(comparison, evidences, packed.cuts), packed.index, packed.blocks)
+    return _page(_content(comparison, evidences, packed.cuts), _SCRIPTS, packed.index, packed.blocks)
 
 
 def to_served_html(
@@ -71,26 +74,28 @@ def to_served_html(
     server: Callable[[], JSONObject],
     *,
     has_list: bool,
+    baseline: Baseline | None,
 ) -> bytes:
     """The same page without the texts of the samples, for which it asks its server. `evidences` need have none.
 
     Args:
         server: returns what ``app/follow.js`` needs to know. It is called when most of the work is done.
         has_list: whether the page links to the list of runs.
+        baseline: ``None`` if the page has only one model.
     """
     content = _content(comparison, evidences, ())
     index = page_index(comparison, evidences)
-    return _page(content, {**index, "server": server()}, is_served=True, has_list=has_list)
+    return _page(content, _SCRIPTS, {**index, "server": server()}, is_served=True, has_list=has_list, baseline=baseline)
 
 
-def runs_to_html(folder: str, runs: Sequence[ListedRun]) -> bytes:
-    """The page that lists the runs of a folder."""
-    return _page(runs_content(folder, runs), is_served=True)
+def runs_to_html(folder: str, runs: Sequence[ListedRun], pause_s: float) -> bytes:
+    """The page that lists the runs of a folder. It fetches itself again after `pause_s`."""
+    return _page(runs_content(folder, runs), _SCRIPTS_OF_RUNS, is_served=True, pause_s=pause_s)
 
 
 def raft_to_html(run: RaftRun) -> bytes:
     """The report of a run of RAFT."""
-    return _page(raft_content(run))
+    return _page(raft_content(run), ["theme"])
 
 
 def _content(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence], cuts: Sequence[str]) -> Content:
@@ -101,15 +106,18 @@ def _content(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvi
 
 def _page(
     content: Content,
+    scripts: Sequence[str],
     index: JSONObject | None = None,
     blocks: Sequence[str] = (),
     *,
     is_served: bool = False,
     has_list: bool = False,
+    baseline: Baseline | None = None,
+    pause_s: float | None = None,
 ) -> bytes:
     """The complete HTML file. Without an `index`, the page has no list of samples."""
     style = _read("style.css")
-    parts = "\n".join(_read("app", f"{name}.js") for name in (["theme"] if index is None else _SCRIPTS))
+    parts = "\n".join(_read("app", f"{name}.js") for name in scripts)
     script = f'"use strict";\n(() => {{\n{parts}\ndocument.documentElement.dataset.ready = "";\n}})();\n'
     text = _template().render(
         colour=colour,
@@ -117,6 +125,8 @@ def _page(
         content=content,
         index=index,
         has_list=has_list,
+        baseline=baseline,
+        pause_s=pause_s,
         blocks=_Verbatim("\n".join(blocks)),  # base64 only, so it needs no escaping
         style=_Verbatim(style),
         script=_Verbatim(script),
@@ -136,6 +146,7 @@ def _template() -> jinja2.Template:
         finalize=_shown,
     )
     environment.policies["json.dumps_kwargs"] = {"separators": (",", ":")}
+    environment.filters["without_empty_columns"] = without_empty_columns
     environment.tests["cell"] = lambda value: isinstance(value, Cell)
     return environment.from_string(_read("page.html.j2"))
 

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from halo_forge.comparison import Leaderboard
 from halo_forge.comparison.types import Comparison, Direction, Pair, Row
 from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import is_agent
-from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines
+from halo_forge.report.caveat_text import CaveatLine, Severity, ending_of, named_lines
 from halo_forge.report.chart_data import curves, outcome_bars, results_by_model
 from halo_forge.report.comparison_text import (
     DISTINGUISHABLE,
@@ -31,13 +33,24 @@ from halo_forge.report.html.episodes import endings_section, failure_section
 from halo_forge.report.html.parts import MOST_COLUMNS, Section, Table, filter_link, in_columns
 from halo_forge.report.terminal import format_interval, format_percent
 from halo_forge.report.tries_text import gain_lines
-from halo_forge.result import Result
+from halo_forge.result import Result, RunState
 from halo_forge.results.beside import ResultEvidence
 from halo_forge.results.tries import first_try, solved_in_any_try
-from halo_forge.types import Estimate, Outcome
+from halo_forge.types import Caveat, Estimate, Outcome
 
 _LONGEST_SETTING = 160
 _MOST_IN_TABLE = 12  # maximum number of k values in the table of a curve
+_HASH = re.compile(r"(?:^| )[0-9a-f]{16}$")  # of the prompts or the problems
+_NOT_SET = ("", "null", "[]", "{}")
+
+
+@dataclass(frozen=True, slots=True)
+class Running:
+    """How far a run is that is still running, in numbers of samples and in a sentence."""
+
+    judged: int
+    wanted: int | None
+    sentence: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +63,7 @@ class Content:
         runs: the table of a page that lists runs.
         gate: the outcome of ``--require`` for each model, with its sentence.
         caveats: what qualifies the numbers. Only those that make them wrong or incomplete are red.
+        running: the runs that are still running. That is no fault, so it is not among the caveats.
         remarks: notes for readers of the numbers.
         notes: notes for readers of the samples.
         after_samples: the sections that follow the list of samples. `sections` come before it.
@@ -71,6 +85,7 @@ class Content:
     gate: Sequence[tuple[str, str]] = ()
     details: Sequence[str] = ()
     caveats: Sequence[CaveatLine] = ()
+    running: Sequence[Running] = ()
     remarks: Sequence[str] = ()
     notes: Sequence[str] = ()
     after_samples: Sequence[Section] = ()
@@ -87,13 +102,11 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     problems = rows[0].result.setting("problems", "name")
     only = f"{names[0]} on {problems}" if isinstance(problems, str) else names[0]
     gaps = [(name, gap) for name, evidence in zip(names, evidences, strict=True) for gap in evidence.gaps]
-    sections = (
+    after_samples = (
         outcome_section(results_by_model(comparison), evidences),
         _tries(rows),
         endings_section(rows),
         failure_section([row.result for row in rows], evidences),
-    )
-    after_samples = (
         _categories(comparison),
         _curves(comparison),
         resource_section(comparison),
@@ -110,10 +123,11 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         gate=gate_lines(comparison),
         details=list(_details(comparison)),
         caveats=list(_caveats(comparison)),
+        running=list(running_of({row.result.name: row.result for row in rows})),
         remarks=comparison.remarks,
         notes=[*(f"{name}: {gap}" if several else gap for name, gap in gaps), *cuts],
         models=names,
-        sections=[section for section in sections if section is not None],
+        sections=(),
         after_samples=[section for section in after_samples if section is not None],
         settings=list(setting_rows([dict(flat_settings(row.result.run)) for row in rows])),
     )
@@ -151,12 +165,13 @@ def _subline(rows: Sequence[Row]) -> Iterator[str]:
     if unscored := sum(row.result.unscored for row in rows):
         yield f"{unscored:,} more not judged"
     verifier = rows[0].result.setting("verifier")
-    if isinstance(verifier, str):
+    if isinstance(verifier, str) and verifier != "auto":
         yield f"verifier {verifier}"
 
 
 def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
-    for k, estimate in row.pass_at_k.items():
+    known = {k: estimate for k, estimate in row.pass_at_k.items() if estimate.value is not None}
+    for k, estimate in (known or dict(list(row.pass_at_k.items())[:1])).items():
         unknown = Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem" if row.total != 0 else "no verdict yet")
         title = f"pass@{k}" if row.result.unfinished is None else f"pass@{k} so far"
         yield title, unknown if estimate.value is None else rate_cell(estimate)
@@ -165,25 +180,20 @@ def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
     if (official := result.swe_bench) is not None and official.official_rate is not None:
         of_all = f"{official.resolved} resolved of {official.asked}, judged or not"
         yield "official rate", Cell(f"{official.official_rate:.1%}", of_all)
-    if (progress := result.unfinished) is not None:
-        of_all = "" if progress.wanted is None else f" of {progress.wanted:,}"
-        yield "judged", Cell(f"{progress.judged:,}{of_all}", f"the run is {progress.state}")
     if result.agent is not None:
         yield "steps", Cell(f"{result.agent.median_steps or 0:g}", f"median; at most {result.agent.max_steps}")
     elif not is_agent(result):  # an agent's compile rate mostly counts empty patches
         yield "compile rate", rate_cell(row.compile_rate)
     if (solved_later := solved_in_any_try(result)) is not None:
         yield "solved", Cell(f"{solved_later} of {row.total}", f"problems; {result.solved} at the first try")
-    elif row.solved is not None and row.total is not None:
+    elif row.solved is not None and row.total is not None and row.samples != row.total:  # else pass@1 says it
         yield "solved", Cell(f"{row.solved} of {row.total}", "problems, by any sample")
 
 
 def _summary(comparison: Comparison) -> Table:
     rows = comparison_table(comparison)
-    known = [title for title in rows[0] if any(row[title] != Cell(UNKNOWN) for row in rows)]
-    if len(rows) == 2:  # the headline has the difference
-        known = [title for title in known if title not in ("difference", "p")]
-    return in_columns([{title: row[title] for title in known} for row in rows])
+    in_headline = ("difference", "p") if len(rows) == 2 else ()
+    return [{title: cell for title, cell in row.items() if title not in in_headline} for row in rows]
 
 
 def _details(comparison: Comparison) -> Iterator[str]:
@@ -200,10 +210,35 @@ def _caveats(comparison: Comparison) -> Iterator[CaveatLine]:
     if comparison.forced:
         yield CaveatLine(Severity.FAULT, "FORCED: these results are not comparable.")
         yield from (CaveatLine(Severity.FAULT, reason) for reason in comparison.forced)
-    yield from compared_lines(comparison, has_endings=True)
+    caveats = caveats_besides_running(comparison, [row.result for row in comparison.rows])
+    yield from named_lines((name, caveat) for name, caveat in caveats if not ending_of(caveat))  # see `endings_section`
     for result in (row.result for row in comparison.rows):
         if result.setting("sandbox", "tier") == "unsafe":
             yield without_sandbox(result.name)
+
+
+def caveats_besides_running(
+    compared: Comparison | Leaderboard, results: Sequence[Result]
+) -> Iterator[tuple[str, Caveat]]:
+    """The caveats with their results' names, without those that only say that a run is still running."""
+    running = {caveat for result in results if (caveat := _running_caveat(result)) is not None}
+    return ((name, caveat) for name, caveat in compared.named_caveats if caveat not in running)
+
+
+def running_of(results: Mapping[str, Result]) -> Iterator[Running]:
+    """The progress of the runs that are still running, of the results with these names."""
+    for name, result in results.items():
+        if result.unfinished is not None and (caveat := _running_caveat(result)) is not None:
+            judged, wanted = result.unfinished.judged, result.unfinished.wanted
+            count = f"{judged:,} judged" if wanted is None else f"{judged:,} of {wanted:,} judged"
+            _, colon, consequence = caveat.what.partition(": ")
+            yield Running(judged, wanted, f"{f'{name}: ' * (len(results) > 1)}{count}{colon}{consequence}.")
+
+
+def _running_caveat(result: Result) -> Caveat | None:
+    if result.unfinished is None or result.unfinished.state is not RunState.RUNNING:
+        return None
+    return next((caveat for caveat in result.caveats if caveat.kind == "unfinished"), None)
 
 
 def without_sandbox(name: str) -> CaveatLine:
@@ -303,10 +338,13 @@ def _categories(comparison: Comparison) -> Section | None:
 
 
 def setting_rows(settings: Sequence[Mapping[str, str]]) -> Iterator[tuple[str, Sequence[str], bool]]:
-    """Each setting with its value for every model, and whether these differ."""
+    """Each setting with its value for every model, and whether these differ. A hash is shown only if they do."""
     for name in dict.fromkeys(name for found in settings for name in found):
         values = [found.get(name, "") for found in settings]
-        yield name, values, len(set(values)) > 1
+        if len(set(values)) > 1:
+            yield name, values, True
+        elif (value := _HASH.sub("", values[0])) not in _NOT_SET:
+            yield name, [value] * len(values), False
 
 
 def flat_settings(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:

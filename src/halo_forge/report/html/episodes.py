@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from dataclasses import asdict
 
 from halo_forge.comparison import Row
 from halo_forge.episode import AgentFormat, Call, Ending, Step
@@ -12,6 +13,7 @@ from halo_forge.report.caveat_text import ending_of
 from halo_forge.report.comparison_text import UNKNOWN, Cell
 from halo_forge.report.fact_text import FACT_WORDS
 from halo_forge.report.html.parts import Section, filter_link
+from halo_forge.report.transcript import failure_of, missing_reply, repetitions, text_without_command
 from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence
 from halo_forge.results.failure_facts import EpisodeOutline, Fact, FactCount, count_facts
@@ -114,19 +116,21 @@ def episode_fields(sample: Sample, outline: EpisodeOutline | None) -> JSONObject
         "system": episode.system,
         "task": episode.task,
         "steps": [_step_fields(step, episode.format) for step in episode.steps],
+        "repetitions": [{**asdict(one), "words": str(one)} for one in repetitions(episode.steps)],
         "firstSteps": dict(outline.first_steps),
         "refusal": sample.refusal or episode.last_words,
     }
 
 
 def _step_fields(step: Step, form: AgentFormat) -> JSONObject:
-    text = step.text
-    if form is AgentFormat.TEXT and step.calls and text:  # the command is shown once, in a box of its own
-        before, found, after = text.rpartition(step.calls[0].command or text)
-        if found and before.rstrip().rpartition("\n")[2].lstrip().startswith("```") and not after.strip("` \r\n"):
-            text = before.rstrip().rpartition("\n")[0]
+    rare = {
+        "aside": None if step.aside is None else ASIDE_TITLES[step.aside],
+        "told": step.told,
+        "rejectedCalls": step.rejected_calls,
+        "missingReply": missing_reply(step),
+    }
     return {
-        "text": text,
+        "text": text_without_command(step, form),
         "reasoning": step.reasoning,
         "calls": [_call_fields(call) for call in step.calls],
         "formatError": step.format_error,
@@ -134,13 +138,12 @@ def _step_fields(step: Step, form: AgentFormat) -> JSONObject:
         "tokensIn": step.prompt_tokens,
         "tokensOut": step.n_tokens,
         "isCut": step.is_cut,
-        **({} if step.aside is None else {"aside": ASIDE_TITLES[step.aside]}),
-        **({} if step.told is None else {"told": step.told}),
+        **{name: value for name, value in rare.items() if value is not None},
     }
 
 
 def _call_fields(call: Call) -> JSONObject:
-    fields = {"command": call.shown, "output": call.output, "exitCode": call.exit_code}
+    fields = {"command": call.shown, "output": call.output, "exitCode": call.exit_code, "failure": failure_of(call)}
     if call.tool is None:
         return fields
     command = call.command if call.is_command else _argument_lines(call)

@@ -5,14 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from halo_forge.comparison import Leaderboard
-from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines
+from halo_forge.report.caveat_text import CaveatLine, Severity, named_lines
 from halo_forge.report.chart_data import results_by_model
 from halo_forge.report.comparison_text import against_baseline
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.html.build import (
     Content,
+    caveats_besides_running,
     flat_settings,
     outcome_section,
+    running_of,
     setting_rows,
     verdict_on,
     without_sandbox,
@@ -21,19 +23,21 @@ from halo_forge.report.html.effort import resource_section
 from halo_forge.report.html.episodes import failure_section
 from halo_forge.report.html.parts import Section
 from halo_forge.report.leaderboard_text import legend, score_tables
+from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence
 
 
 def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence], cuts: Sequence[str]) -> Content:
     """The content of a leaderboard's page. `evidences` has one entry per model, which covers all its benchmarks."""
     first, *further = score_tables(board)
-    sections = (
-        *(
-            Section(f"scores-{number}", next(iter(table[0])), table=table, keyed=True, open_table=True)
-            for number, table in enumerate(further, 2)
-        ),
+    sections = [
+        Section(f"scores-{number}", next(iter(table[0])), table=table, keyed=True, open_table=True)
+        for number, table in enumerate(further, 2)
+    ]
+    after_samples = (
         outcome_section(results_by_model(board), evidences),
         failure_section(results_by_model(board), evidences),
+        resource_section(board),
     )
     settings = [
         dict(flat_settings({benchmark: result.run for benchmark, result in board.results(model).items()}))
@@ -56,18 +60,23 @@ def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence],
         ],
         gate=gate_lines(board),
         caveats=list(_caveats(board)),
+        running=list(running_of(_results(board))),
         remarks=board.remarks,
         notes=[*gaps, *cuts],
         models=board.models,
-        sections=[section for section in sections if section is not None],
-        after_samples=[] if (resources := resource_section(board)) is None else [resources],
+        sections=sections,
+        after_samples=[section for section in after_samples if section is not None],
         settings=list(setting_rows(settings)),
     )
 
 
+def _results(board: Leaderboard) -> dict[str, Result]:
+    return {f"{model} on {name}": result for model in board.models for name, result in board.results(model).items()}
+
+
 def _caveats(board: Leaderboard) -> Iterator[CaveatLine]:
     yield from (CaveatLine(Severity.FAULT, f"FORCED, not comparable: {line}") for line in board.forced)
-    yield from compared_lines(board)
+    yield from named_lines(caveats_besides_running(board, list(_results(board).values())))
     for model in board.models:
         if any(result.setting("sandbox", "tier") == "unsafe" for result in board.results(model).values()):
             yield without_sandbox(model)

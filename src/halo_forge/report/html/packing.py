@@ -29,7 +29,10 @@ from halo_forge.report.agent_text import ENDING_MEANINGS
 from halo_forge.report.chart_data import results_by_model
 from halo_forge.report.fact_text import FACT_WORDS
 from halo_forge.report.html.episodes import episode_fields, outline_fields
+from halo_forge.report.html.markdown import with_trees
+from halo_forge.report.html.task_starts import task_starts
 from halo_forge.report.terminal import OUTCOME_MEANINGS
+from halo_forge.report.transcript import changed_nothing, detail_of
 from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence, StoredAnswer
 from halo_forge.results.tries import first_try
@@ -72,12 +75,14 @@ def pack(
 
 
 def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence]) -> JSONObject:
-    """What the page's list needs: names, outcomes and outlines of episodes, and the words for them. It has no texts."""
+    """What the page's list needs: names, the starts of tasks, outcomes, outlines of episodes, and their words."""
     answers = [_by_problem(evidence) for evidence in evidences]
     results = [first_try(result) for result in results_by_model(comparison)]
     unjudged = unjudged_rows(evidences)
     by_result = (result.problems or {} for result in results)
     names = dict.fromkeys(chain(*by_result, *answers, (row["id"] for row in unjudged)))
+    stored = {name: problem for name in names if (problem := _stored_problem(name, evidences)) is not None}
+    starts = task_starts({name: problem.prompt for name, problem in stored.items()})
     return {
         "models": [result.name for result in results],
         "hasBenchmarks": isinstance(comparison, Leaderboard),
@@ -85,7 +90,7 @@ def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultE
         "words": OUTCOME_MEANINGS,
         "endings": ENDING_MEANINGS,
         "facts": FACT_WORDS,
-        "problems": [_entry(name, _stored_problem(name, evidences), results, answers) for name in names],
+        "problems": [{**_entry(name, stored.get(name), results, answers), "task": starts.get(name)} for name in names],
         "unjudged": unjudged,
     }
 
@@ -107,7 +112,7 @@ def unjudged_rows(evidences: Sequence[ResultEvidence]) -> list[JSONObject]:
 
 def problem_content(name: str, evidences: Sequence[ResultEvidence]) -> JSONObject:
     """The whole texts of one problem, and of each result's answers to it."""
-    return _content(name, evidences, [_by_problem(evidence) for evidence in evidences])
+    return with_trees(_content(name, evidences, [_by_problem(evidence) for evidence in evidences]))
 
 
 def _stored_problem(name: str, evidences: Sequence[ResultEvidence]) -> StoredProblem | None:
@@ -204,7 +209,8 @@ def _answer(answer: StoredAnswer) -> JSONObject:
         "tokens": sample.n_tokens,
         "thinking": sample.think_tokens,
         "seed": sample.seed,
-        "detail": verdict.detail,
+        "detail": detail_of(sample, verdict),
+        "changedNothing": changed_nothing(sample, verdict) or None,
         "cpu": verdict.cpu_s,
         "wall": verdict.wall_s,
         "passed": verdict.tests_passed,
@@ -278,5 +284,6 @@ def _texts(value: object) -> Iterator[str]:
 
 
 def _block(content: JSONObject) -> str:
-    raw = json.dumps(content, separators=(",", ":")).encode("ascii")  # lone surrogates are kept as escapes
+    """The block of a content whose texts have been cut, so that their trees have no more than they have."""
+    raw = json.dumps(with_trees(content), separators=(",", ":")).encode("ascii")  # lone surrogates are kept as escapes
     return base64.b64encode(zlib.compress(raw, 6)).decode("ascii")

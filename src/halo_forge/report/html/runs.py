@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from urllib.parse import urlencode
 
@@ -18,6 +18,7 @@ from halo_forge.result import Result, RunState
 from halo_forge.results.raft_run import RaftRun
 
 _COLUMNS = ("run", "model", "problems", "state", "pass@1", "last change")
+_CHECKBOX = Markup('<input type="checkbox" name="run" value="{0}" aria-label="Compare {0}" data-role="tick {0}">')
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,9 +30,23 @@ class ListedRun:
     found: Result | RaftRun | str
 
 
-def page_address(name: str) -> str:
-    """The relative address of a run's page."""
-    return f"page?{urlencode({'run': name}, errors='surrogateescape')}"
+@dataclass(frozen=True, slots=True)
+class Baseline:
+    """The baseline of a served comparison.
+
+    Attributes:
+        is_oldest: whether its run started before all others.
+        others: for each other model, the address of the page that has it as the baseline.
+    """
+
+    name: str
+    is_oldest: bool
+    others: Mapping[str, str]
+
+
+def page_address(*names: str) -> str:
+    """The relative address of the page of some runs. The first is the baseline."""
+    return f"page?{urlencode({'run': names}, doseq=True, errors='surrogateescape')}"
 
 
 def runs_content(folder: str, runs: Sequence[ListedRun]) -> Content:
@@ -42,7 +57,7 @@ def runs_content(folder: str, runs: Sequence[ListedRun]) -> Content:
     return Content(
         title=folder,
         headline=f"Runs in {folder}",
-        subline=subline if runs else "There is no result or run here yet. Reload this page when one has started.",
+        subline=subline if runs else "There is no result or run here yet. A run appears when it starts.",
         models=(),
         sections=(),
         settings=(),
@@ -59,15 +74,13 @@ def _row(run: ListedRun) -> dict[str, str | Cell]:
     found = run.found
     if isinstance(found, str):
         return {"run": run.name, "state": Cell("cannot be read", found, "worse")}
-    link = element("a", run.name, href=page_address(run.name))
+    link = element("a", run.name, href=page_address(run.name), data_role=f"open {printable(run.name)}")
     changed = time.strftime("%Y-%m-%d %H:%M", time.localtime(run.changed_at))
     if isinstance(found, RaftRun):
         return {"run": link, "model": found.model, "state": "RAFT", "last change": changed}
-    shown = printable(run.name)
-    checkbox = Markup('<input type="checkbox" name="run" value="{0}" aria-label="Compare {0}">').format(shown)
     problems = found.setting("problems", "name")
     return {
-        "run": checkbox + link,
+        "run": _CHECKBOX.format(printable(run.name)) + link,
         "model": Cell(found.model or "", "as an agent" if found.agent else ""),
         "problems": Cell(problems if isinstance(problems, str) else "", pluralise(found.total or 0, "problem")),
         "state": _state(found),

@@ -109,7 +109,7 @@ class _Player:
             step = step_of(reply, self._config, len(self._episode.steps), self._variables(more_steps=1))
             step = _timed(replace(step, duration_s=0.0), started)
             if reply.finish_reason is FinishReason.FILTERED:
-                self._append(replace(step, calls=(), format_error=None))
+                self._append(replace(step, calls=(), format_error=None, rejected_calls=None))
                 return Ending.FILTERED
             self._append(step)
             self._store_last_step()

@@ -9,7 +9,7 @@ from dataclasses import replace
 from halo_forge.episode import TOOL_ARGUMENT, TOOL_NAME, AgentFormat, Call, Step
 from halo_forge.models.messages import Reply, encodable
 from halo_forge.solvers.agent.config import AgentConfig
-from halo_forge.solvers.episodes.recording import ParsedCalls, plain_step, tool_calls_of
+from halo_forge.solvers.episodes.recording import ParsedCalls, plain_step, rejected_calls_of, tool_calls_of
 from halo_forge.types import FinishReason
 
 _OPENS_BLOCK = re.compile(r"```(?:bash|sh|shell)\b", re.IGNORECASE)
@@ -48,7 +48,13 @@ def step_of(reply: Reply, config: AgentConfig, number: int, variables: Mapping[s
     )
     # Only plain thinking goes back. Signed and encrypted forms are valid only with the calls, which do not.
     plain = {name: value for name, value in encodable(reply.echo or {}).items() if isinstance(value, str)}
-    return replace(step, format_error=message, is_dropped=config.drops_bad_replies, echo=plain or None)
+    return replace(
+        step,
+        format_error=message,
+        rejected_calls=rejected_calls_of(reply),
+        is_dropped=config.drops_bad_replies,
+        echo=plain or None,
+    )
 
 
 def _parsed(reply: Reply, answer: str, config: AgentConfig, number: int) -> ParsedCalls:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from halo_forge import thinking
 from halo_forge.episode import TOOL_ARGUMENT, TOOL_NAME, Call, Ending, Episode, Step
-from halo_forge.models.messages import SEED_SPACE, Reply, encodable
+from halo_forge.models.messages import SEED_SPACE, Reply, ToolCall, encodable
 from halo_forge.solvers.conversation import without_echo
 from halo_forge.types import Anomaly, Answer, FinishReason, Problem, Sample
 from halo_forge.usage import total_usage
@@ -66,6 +66,18 @@ def tool_calls_of(reply: Reply, number: int) -> ParsedCalls:
         call_id = call.id or f"c{number:05}{position:03}"  # Mistral's templates insist on nine letters or digits
         calls.append(Call(encodable(call_id), encodable(command), echo=encodable(call.echo)))
     return ParsedCalls(tuple(calls))
+
+
+def rejected_calls_of(reply: Reply) -> str | None:
+    """The tool calls of a reply with a format error, one on each line; ``None`` if there are none to show."""
+    return encodable(reply.broken_call_text or "\n".join(map(_call_text, reply.tool_calls))) or None
+
+
+def _call_text(call: ToolCall) -> str:
+    try:
+        return f"{call.name} {call.encoded_arguments}"
+    except RecursionError:  # such nesting may be the very error
+        return f"{call.name} …"
 
 
 def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer: Answer) -> Sample:

@@ -14,7 +14,7 @@ from halo_forge._util.json_size import BYTES_PER_VALUE, count_values, is_deeper
 from halo_forge.episode import AgentFormat, Call, Episode, SideStepKind, Step, StoredRequest
 from halo_forge.models.messages import Message, Reply, ToolCall, encodable
 from halo_forge.models.wire.served.base import Incoming
-from halo_forge.solvers.episodes.recording import plain_step
+from halo_forge.solvers.episodes.recording import plain_step, rejected_calls_of
 from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.solvers.program.echoes import Echoes
 from halo_forge.solvers.program.labels import MainConversation, text_of
@@ -122,7 +122,9 @@ class Transcript:
         if reply.finish_reason in (FinishReason.LENGTH, FinishReason.FILTERED):
             step = replace(step, echo=None)  # a parser may have completed a call that was cut, so none is passed on
         elif (fault := _fault_of_calls(reply)) is not None:
-            step = replace(step, format_error=fault, is_dropped=True, echo=None)
+            step = replace(
+                step, format_error=fault, rejected_calls=rejected_calls_of(reply), is_dropped=True, echo=None
+            )
         else:
             step = replace(step, calls=tuple(self._call(call, number) for call in reply.tool_calls))
         if step.calls and is_main:

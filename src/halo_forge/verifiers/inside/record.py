@@ -12,6 +12,7 @@ from .exceptions import MAX_DETAIL_CHARS
 from .names import SOLUTION_MODULE
 from .peer import OtherSideGone
 from .returned import describe_call
+from .statements import source_lines, statement_at
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
@@ -156,22 +157,26 @@ class Record:
         """The outcome for a test that raised `error`, the verdict's detail text, and its parts (line and exception)."""
         if self.tester.gone is not None:
             return *self._end(), {}
-        line = self._failed_line(error)
+        lines, number = source_lines(self.tests), _failed_line_number(error)
         if self.tester.is_from_solution(error):
             outcome, exception = solution_failure(error)
             detail = exception
         else:
             outcome, exception = "wrong_answer", exception_text(error)
-            detail = line + exception + self._returned(error, line)
-        return outcome, detail, {"line": line.strip()[:MAX_DETAIL_CHARS], "exception": exception[:MAX_DETAIL_CHARS]}
+            statement = statement_at(lines, number)
+            detail = (statement and f"{statement}\n") + exception + self._returned(error, statement)
+        line = lines[number - 1].strip() if 0 < number <= len(lines) else ""
+        return outcome, detail, {"line": line[:MAX_DETAIL_CHARS], "exception": exception[:MAX_DETAIL_CHARS]}
 
-    def _returned(self, error: BaseException, line: str) -> str:
+    def _returned(self, error: BaseException, statement: str) -> str:
         """A line with the solution's latest value, after a failed ``assert``. Other failures word their own values.
 
         It goes only into the detail, because the arguments belong to the tests, which feedback may have to hide.
         """
         last_call = self.tester.last_call
-        if last_call is None or type(error) is not AssertionError or (error.args and not line.startswith("assert")):
+        if last_call is None or type(error) is not AssertionError:
+            return ""
+        if error.args and not statement.startswith("assert"):
             return ""
         try:
             return f"\n{describe_call(*last_call)}"
@@ -183,15 +188,15 @@ class Record:
         self._by_end = True
         return "runtime_error", f"the solution {self.tester.gone}"
 
-    def _failed_line(self, error: BaseException) -> str:
-        """The line of the suite that raised the exception, for the detail of the verdict."""
-        number, trace = 0, error.__traceback__
-        while trace is not None:
-            if trace.tb_frame.f_code.co_filename == FILE:
-                number = trace.tb_lineno
-            trace = trace.tb_next
-        lines = self.tests.splitlines()
-        return f"{lines[number - 1].strip()}\n" if 0 < number <= len(lines) else ""
+
+def _failed_line_number(error: BaseException) -> int:
+    """The number of the suite's line that raised the exception; 0 if there is none."""
+    number, trace = 0, error.__traceback__
+    while trace is not None:
+        if trace.tb_frame.f_code.co_filename == FILE:
+            number = trace.tb_lineno
+        trace = trace.tb_next
+    return number
 
 
 def solution_failure(error: BaseException) -> tuple[str, str]:

@@ -49,6 +49,7 @@ _MODULES = (
     "serving",
     "source",
     "splicing",
+    "statements",
     "suite",
     "syntax",
     "tables",

@@ -134,7 +134,7 @@ function finder(text) {
 
 // The server searches the same texts: see view/search.py.
 const textsOfStep = (step) =>
-  [step.text, step.reasoning, step.formatError, ...step.calls.flatMap((call) => [call.command, call.output])];
+  [step.text, step.reasoning, step.formatError, step.rejectedCalls, ...step.calls.flatMap((call) => [call.command, call.output])];
 const searchedTexts = (answer) => [
   answer.text, answer.reasoning, answer.detail, answer.stdout, answer.feedback,
   ...(answer.episode?.steps ?? []).flatMap(textsOfStep),

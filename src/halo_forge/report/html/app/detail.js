@@ -20,7 +20,7 @@ async function showDetail(place) {
   if (!dialog.open) dialog.showModal();
   await render();
   if (shown !== place) return;
-  if (place.step) byId(stepId(place.model, place.step))?.scrollIntoView();
+  if (place.step) showStep(place.model, place.step);
   else dialog.scrollTop = 0;
 }
 
@@ -28,6 +28,11 @@ function closeDetail() {
   shown = null;
   byId("detail").close();
 }
+
+/** The names of the columns stay in sight below the dialog's head, whose height depends on the width of the window. */
+const headObserver = new ResizeObserver(([{ target }]) => {
+  if (target.isConnected) byId("detail").style.setProperty("--head", `${target.offsetHeight}px`);
+});
 
 function setUpDetail() {
   byId("detail").addEventListener("close", () => {
@@ -57,7 +62,11 @@ async function render() {
   const parts = views.some((view) => view.answer?.episode) ? episodeParts(problem, views, texts.stored) : sampleParts(problem, views, texts);
   const scrolled = dialog.scrollTop;
   const followsEnd = scrolled > 0 && scrolled + dialog.clientHeight >= dialog.scrollHeight - 4; // as tail -f does
-  keepingFocus(dialog, () => dialog.replaceChildren(heading(problem, place), ...parts));
+  const head = heading(problem, place);
+  keepingFocus(dialog, () => dialog.replaceChildren(head, ...parts));
+  dialog.style.setProperty("--head", `${head.offsetHeight}px`); // at once, because a step may be scrolled to
+  headObserver.disconnect();
+  headObserver.observe(head);
   dialog.scrollTop = followsEnd && views.some((view) => isUnjudged(view.sample)) ? dialog.scrollHeight : scrolled;
 }
 
@@ -88,14 +97,21 @@ function heading(problem, place) {
     click: () => byId("detail").close() }, "Close");
   const lastStep = make("button", { type: "button", "data-role": "last", class: "quiet",
     click: () => byId("detail").scrollTo(0, byId("detail").scrollHeight) }, "Last step ↓");
-  const about = [problem.category, problem.language].filter(Boolean).join(" · ");
+  const toggleRaw = () => {
+    showsRawText = !showsRawText;
+    render();
+  };
+  const raw = make("button", { type: "button", "data-role": "raw", class: "quiet", "aria-pressed": String(showsRawText),
+    title: "Show texts as they were written, without rendering their Markdown", click: toggleRaw }, "Raw");
+  const about = [problem.category, problem.language, hasEpisodes && problem.task].filter(Boolean).join(" · ");
   return make("div", { class: "detail-head" },
     make("h2", { id: "detail-title" }, ...nameNodes(problem.id), make("small", {}, ...visible(about))),
-    make("div", { class: "buttons" }, hasEpisodes ? lastStep : "", go(-1, "Previous", "back"), go(1, "Next", "on"), close));
+    make("div", { class: "buttons" }, raw, hasEpisodes ? lastStep : "", go(-1, "Previous", "back"), go(1, "Next", "on"), close));
 }
 
 function promptPart(stored, language, isOpen) {
-  return make("details", { open: isOpen }, make("summary", {}, "Prompt"), box("Prompt", answerNodes(stored.prompt, language ?? "", false)));
+  const content = renderedBox("Prompt", stored.prompt, stored.promptTree, language ?? "");
+  return make("details", { open: isOpen }, make("summary", {}, "Prompt"), content ?? box("Prompt", answerNodes(stored.prompt, language ?? "", false)));
 }
 
 function testParts(stored, language) {
@@ -177,7 +193,7 @@ function picker(samples, model, sample) {
 
 function answerParts(answer, stored, language) {
   const title = { completion: "Answer (continues where the prompt ends)", patch: "Patch" }[answer.form] ?? "Answer";
-  const text = [answer.reasoning ? folded("Thinking", answer.reasoning) : "", make("h4", {}, title), answerBox(answer, language)];
+  const text = [answer.reasoning ? folded("Thinking", answer.reasoning, answer.reasoningTree) : "", make("h4", {}, title), answerBox(answer, language)];
   const judged = [facts(answer), ...verdictParts(answer, stored)];
   return stored?.original ? [...text, ...judged] : [...judged, ...text];
 }
@@ -191,6 +207,8 @@ function verdictParts(answer, stored) {
 
 function answerBox(answer, language) {
   if (answer.form === "patch") return patchBox(answer.text, "Final diff");
+  const content = renderedBox("Answer", answer.text, answer.textTree, language ?? "");
+  if (content) return content;
   const nodes = answerNodes(answer.text, language ?? "", answer.form === "completion");
   return nodes.length ? box("Answer", nodes, "code") : make("p", { class: "note" }, "The answer is empty.");
 }

@@ -17,9 +17,7 @@ function followRuns() {
         byId("offline").hidden = true;
       }
     } catch (error) {
-      const why = error instanceof TypeError ? "halo-forge view does not answer" : error.message;
-      byId("offline").textContent = `This page is no longer up to date: ${why}.`;
-      byId("offline").hidden = false;
+      sayOffline(error);
     }
     setTimeout(poll, 1000 * pause);
   }
@@ -48,29 +46,11 @@ const isGrowing = (id) => problemById.get(id)?.samples.flat().some(isUnjudged);
 
 async function replacePage() {
   const fresh = await fetchDocument(location.pathname + location.search);
-  for (const part of document.querySelectorAll("[data-live]")) {
-    const replacement = fresh.getElementById(part.id);
-    const folds = replacement.querySelectorAll("details");
-    part.querySelectorAll("details").forEach((fold, at) => folds[at]?.toggleAttribute("open", fold.open));
-    if (!part.isEqualNode(replacement)) part.replaceWith(replacement);
-  }
-  document.title = fresh.title;
+  replaceLiveParts(fresh);
   loadIndex(JSON.parse(fresh.getElementById("index").textContent));
   showControls();
   const started = performance.now();
   await searchAndShow({ isQuiet: true });
   const searching = wanted.text ? index.server.patience * (performance.now() - started) : 0;
   pageIsDue = performance.now() + 1000 * index.server.pause + searching;
-}
-
-/** A page of the server as an inert document. The policy lets no script turn a text into markup, so the browser does. */
-function fetchDocument(address) {
-  return new Promise((resolve, reject) => {
-    const request = new XMLHttpRequest();
-    request.open("GET", address);
-    request.responseType = "document";
-    request.onload = () => (request.response ? resolve(request.response) : reject(new Error("the runs cannot be read")));
-    request.onerror = () => reject(new TypeError());
-    request.send();
-  });
 }

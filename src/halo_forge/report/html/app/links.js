@@ -38,7 +38,7 @@ async function followLink({ isFirst = false } = {}) {
     if (location.hash !== address) return; // the user has moved on during the search
   }
   if (id === null) {
-    if (address && !wasOpen) byId("samples").scrollIntoView();
+    if (address && !wasOpen) (byId(address.slice(1)) ?? byId("samples")).scrollIntoView();
   } else if (problemById.has(id)) {
     const at = (parameters.get("sample") ?? "").split("-").map(Number);
     const step = Number(parameters.get("step"));
@@ -59,11 +59,12 @@ function setUpLinks() {
       const model = isComparison && index.models.includes(label.textContent) ? label.textContent : "";
       location.hash = linkTo(null, { outcome, model });
     }
-    const link = event.target.closest("main a[href^='#'], a.jump");
-    if (link?.matches(".jump") || link?.hash === location.hash) { // the filters stay as they are
+    const link = event.target.closest("main a[href^='#'], #contents a");
+    if (link?.matches("#contents a") || link?.hash === location.hash) { // the filters stay as they are
       event.preventDefault();
-      byId("samples").scrollIntoView();
-      byId("samples").focus({ preventScroll: true });
+      const section = byId(link.hash.slice(1)) ?? byId("samples");
+      section.scrollIntoView();
+      section.focus({ preventScroll: true });
     }
   });
 }

@@ -1,8 +1,8 @@
 // The list: a page of problems with a cell for every sample, or a page of the table of episodes.
 
-const PROBLEMS_PER_PAGE = 25;
-const EPISODES_PER_PAGE = 50;
+const ROWS_PER_PAGE = 25;
 const MOST_CELLS = 50;
+const FEW_CELLS = 10; // leave most of a row to the task
 const MOST_COLUMNS = 4; // the samples of more results are put below each other
 let page = 0;
 let listed = []; // on all pages, in order: { problem }, and for an episode also `at`, its index
@@ -10,17 +10,17 @@ let listed = []; // on all pages, in order: { problem }, and for an episode also
 function showList() {
   const chosen = chosenProblems();
   listed = hasEpisodes ? episodeRows(chosen) : chosen.map((problem) => ({ problem }));
-  const size = hasEpisodes ? EPISODES_PER_PAGE : PROBLEMS_PER_PAGE;
-  const pages = Math.max(1, Math.ceil(listed.length / size));
+  const pages = Math.max(1, Math.ceil(listed.length / ROWS_PER_PAGE));
   page = Math.min(page, pages - 1);
-  const items = listed.slice(page * size, (page + 1) * size);
+  const items = listed.slice(page * ROWS_PER_PAGE, (page + 1) * ROWS_PER_PAGE);
   const place = byId("problems");
   keepingFocus(place, () => {
     if (hasEpisodes) showTable(place, episodeTable(items));
-    else place.replaceChildren(problemList(items, page * size + 1));
+    else place.replaceChildren(problemList(items, page * ROWS_PER_PAGE + 1));
   });
+  fitList();
   updateText("h-samples", hasEpisodes ? "Episodes" : "Problems and samples");
-  byId("text-filter").placeholder = hasEpisodes ? "commands, outputs, thinking" : "in prompts, answers, messages";
+  byId("text-filter").placeholder = hasEpisodes ? "commands, outputs, thinking" : "prompts, answers, messages";
   updateText("status", statusWords(chosen));
   byId("save-ids").hidden = listed.length === 0;
   byId("pages").hidden = pages < 2;
@@ -28,6 +28,15 @@ function showList() {
   byId("page-back").disabled = page === 0;
   byId("page-on").disabled = page === pages - 1;
 }
+
+/** A table that is too wide scrolls within its frame. Its head can then stay in sight only within that frame. */
+function fitList() {
+  const place = byId("problems");
+  place.classList.toggle("scroll", (place.querySelector("table")?.offsetWidth ?? 0) > place.offsetWidth);
+}
+
+/** The start of a problem's task. */
+const taskLine = (problem) => (problem.task ? make("span", { class: "task", dir: "ltr", title: problem.task }, ...visible(problem.task)) : "");
 
 function statusWords(chosen) {
   const all = problems.reduce((sum, problem) => sum + problem.samples.flat().length, 0);
@@ -39,7 +48,8 @@ function statusWords(chosen) {
 function problemList(items, start) {
   const inColumns = isComparison && index.models.length <= MOST_COLUMNS;
   const names = index.models.map((name, model) => make("span", {}, make("i", { class: keyOf(model) }), ...visible(name)));
-  return make("div", { class: inColumns ? "in-columns" : "" },
+  const hasFew = !isComparison && items.every((item) => item.problem.samples[0].length <= FEW_CELLS && !item.problem.later);
+  return make("div", { class: inColumns ? "in-columns" : hasFew ? "few-samples" : "" },
     isComparison ? make("div", { class: "problem-head" }, make("div", { class: "strips" }, ...names)) : "",
     make("ol", { class: "problems", start }, ...items.map((item) => problemRow(item.problem))));
 }
@@ -49,7 +59,7 @@ function problemRow(problem) {
   const title = problem.samples.flat().length
     ? make("button", { type: "button", class: "open", "data-role": `open-${problem.block}`, click: () => openDetail(problem) }, ...nameNodes(problem.id))
     : make("span", {}, ...nameNodes(problem.id));
-  return make("li", {}, make("div", { class: "who" }, title, make("small", {}, ...visible(about))),
+  return make("li", {}, make("div", { class: "who" }, title, make("span", { class: "count" }, ...visible(about)), taskLine(problem)),
     make("div", { class: "strips" }, ...allModels().map((model) => strip(problem, model))));
 }
 
@@ -101,6 +111,7 @@ function turnPage(by) {
 }
 
 function setUpList() {
+  addEventListener("resize", fitList);
   byId("problems").addEventListener("keydown", moveInList);
   byId("page-back").addEventListener("click", () => turnPage(-1));
   byId("page-on").addEventListener("click", () => turnPage(1));

@@ -11,7 +11,7 @@ const COLUMNS = [
   numberColumn("tokensOut", "tokens out"),
   numberColumn("seconds", "time", duration),
   { key: "files", title: isComparison ? "files" : "changed files", isNumber: isComparison,
-    value: (sample) => sample.episode?.files?.length, cell: filesCell },
+    value: (sample) => sample.episode?.files?.length || undefined, cell: filesCell },
   ...(isComparison ? [] : [{ key: "facts", title: "facts", value: (sample) => sample.episode?.facts?.length, cell: factLinks }]),
 ];
 const NAMED_FILES = 2;
@@ -43,7 +43,8 @@ function rowOrder(sort) {
 function episodeTable(rows) {
   const samples = problems.flatMap((problem) => problem.samples.flat());
   const hasValues = (column) => samples.some((sample) => column.value(sample) !== undefined);
-  const columns = COLUMNS.filter((column) => column.key === "ending" || hasValues(column));
+  const hasCommands = samples.some((sample) => sample.episode?.lastCommand);
+  const columns = COLUMNS.filter((column) => hasValues(column) || (column.key === "ending" && hasCommands));
   const hasRepeats = samples.some((sample) => sample.index > 0);
   const head = make("thead", {});
   if (isComparison) {
@@ -85,7 +86,7 @@ function episodeRow({ problem, at, samples }, columns, hasRepeats) {
   const link = make("a", { href, "data-role": `open-${problem.block}-${at}` }, ...nameNodes(problem.id));
   const open = (event) => !event.target.closest("a") && getSelection().isCollapsed && link.click();
   return make("tr", { click: open },
-    make("th", { scope: "row" }, link, hasRepeats ? make("span", { class: "count" }, `sample ${at + 1}`) : ""),
+    make("th", { scope: "row" }, link, hasRepeats ? make("span", { class: "count" }, `sample ${at + 1}`) : "", taskLine(problem)),
     ...samples.flatMap((sample, model) => episodeCells(problem, model, sample, columns)));
 }
 
@@ -121,7 +122,7 @@ function filesCell({ episode: { files } }) {
   if (isComparison) return make("span", { title }, String(files.length));
   const names = files.slice(0, NAMED_FILES).map((path) => path.split("/").pop()).join(", ");
   const more = files.length > NAMED_FILES ? ` +${files.length - NAMED_FILES}` : "";
-  return make("span", { title }, ...visible(names || "none"), more);
+  return make("span", { title }, ...visible(names), more);
 }
 
 function factLinks(sample, model) {

@@ -1,0 +1,33 @@
+// Fetches a served page again, and replaces the parts of it that change.
+
+/** A page of the server as an inert document. The policy lets no script turn a text into markup, so the browser does. */
+function fetchDocument(address) {
+  return new Promise((resolve, reject) => {
+    const request = new XMLHttpRequest();
+    request.open("GET", address);
+    request.responseType = "document";
+    request.onload = () => (request.response ? resolve(request.response) : reject(new Error("halo-forge view could not read the runs")));
+    request.onerror = () => reject(new TypeError());
+    request.send();
+  });
+}
+
+/** Take the changed parts from a `fresh` document. What the reader has unfolded or ticked stays so. */
+function replaceLiveParts(fresh) {
+  for (const part of document.querySelectorAll("[data-live]")) {
+    const replacement = fresh.getElementById(part.id);
+    const folds = replacement.querySelectorAll("details");
+    part.querySelectorAll("details").forEach((fold, at) => folds[at]?.toggleAttribute("open", fold.open));
+    if (part.isEqualNode(replacement)) continue;
+    const ticked = new Set([...part.querySelectorAll("input:checked")].map((input) => input.value));
+    for (const input of replacement.querySelectorAll("input")) input.checked = ticked.has(input.value);
+    keepingFocus(part.parentElement, () => part.replaceWith(replacement));
+  }
+  document.title = fresh.title;
+}
+
+function sayOffline(error) {
+  const why = error instanceof TypeError ? "halo-forge view does not answer" : error.message;
+  byId("offline").textContent = `This page is no longer up to date: ${why}.`;
+  byId("offline").hidden = false;
+}

@@ -1,0 +1,118 @@
+"""Parses Markdown with markdown-it-py into a tree of texts, from which ``app/markdown.js`` builds elements.
+
+No HTML is ever produced. The rules for HTML, links and images are off, so these stay the text that they are. So do
+backslashes, entities, ``>>>`` and the ``_`` and ``*`` within names, because models write much code outside of fences.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, Any
+
+from halo_forge._util.truncate import CUT
+from halo_forge.problems.fields import is_prose
+from halo_forge.types import JSONObject
+
+if TYPE_CHECKING:
+    from markdown_it import MarkdownIt
+    from markdown_it.token import Token
+
+Tree = list[Any]
+"""Nodes, each a text or ``[tag, *nodes]``. ``pre`` has its language first, and ``li`` its number or nothing."""
+
+_LONGEST_TEXT = 30_000  # characters; this bounds the time that a hostile text can take
+_MAX_NESTING = 20
+_RULES = ("table", "code", "fence", "hr", "list", "heading", "backticks", "emphasis")
+
+
+def with_trees(content: JSONObject) -> JSONObject:
+    """A problem's content from `packing`, in which each text of Markdown, such as ``text``, also has a ``textTree``."""
+    stored = content["stored"]
+    if stored is not None and is_prose(stored["prompt"]):
+        stored = _with(stored, "prompt")
+    return {"stored": stored, "answers": [[_answer(one) for one in column] for column in content["answers"]]}
+
+
+def _answer(answer: JSONObject) -> JSONObject:
+    answer = _with(answer, "reasoning")
+    if (episode := answer.get("episode")) is not None:
+        steps = [_with(step, "text", "reasoning") for step in episode["steps"]]
+        return {**answer, "episode": {**_with(episode, "task"), "steps": steps}}
+    if "later" in answer:
+        answer = {**answer, "later": [_answer(later) for later in answer["later"]]}
+    # Without a fence, the whole answer is the program.
+    return _with(answer, "text") if answer["form"] == "solution" and "```" in answer["text"] else answer
+
+
+def _with(fields: JSONObject, *keys: str) -> JSONObject:
+    trees = {f"{key}Tree": tree for key in keys if fields.get(key) and (tree := tree_of(fields[key])) is not None}
+    return {**fields, **trees}
+
+
+@functools.lru_cache(1024)  # a served page asks for a growing episode again and again
+def tree_of(text: str) -> Tree | None:
+    """The tree of a text; ``None`` if the parser would lose some of it, so that it has to be shown as it is."""
+    if len(text) > _LONGEST_TEXT or text.endswith(CUT) or "\0" in text:
+        return None
+    tokens = list(_flat(_parser().parse(text)))
+    is_too_deep = any(token.level >= _MAX_NESTING - 1 for token in tokens)  # the parser has stopped there
+    return None if is_too_deep or _has_uneven_rows(text, tokens) else _tree(tokens)
+
+
+@functools.cache
+def _parser() -> MarkdownIt:
+    from markdown_it import MarkdownIt
+
+    return MarkdownIt("zero", {"maxNesting": _MAX_NESTING}).enable(_RULES)
+
+
+def _flat(tokens: Sequence[Token]) -> Iterator[Token]:
+    for token in tokens:
+        yield from (token.children or ()) if token.type == "inline" else (token,)
+
+
+def _has_uneven_rows(text: str, tokens: Sequence[Token]) -> bool:
+    """Whether a table's rows differ from its head, as after ``a | b`` in code. Markdown drops the surplus cells."""
+    lines = text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
+    unread = 0
+    for token in tokens:
+        if token.type == "tr_open" and token.map:
+            unread = lines[token.map[0]].replace("\\|", "_").strip().removeprefix("|").removesuffix("|").count("|") + 1
+        elif token.type in ("th_open", "td_open"):
+            unread -= 1
+        elif token.type == "tr_close" and unread:
+            return True
+    return False
+
+
+def _tree(tokens: Sequence[Token]) -> Tree:
+    root: Tree = []
+    parents = [root]
+    for token in tokens:
+        parent = parents[-1]
+        if token.nesting == 1:
+            parents.append(_opened(token, parent))
+        elif token.nesting == -1:
+            if parents.pop() is parents[-1]:
+                parent.append(token.markup)
+        elif token.type in ("fence", "code_block"):
+            parent.append(["pre", token.info.strip(), token.content.removesuffix("\n")])
+        elif token.tag:
+            parent.append([token.tag, token.content])
+        elif token.content:
+            parent.append(token.content)
+    return root
+
+
+def _opened(token: Token, parent: Tree) -> Tree:
+    """The node into which the content of `token` goes. That is `parent` itself if its marks are no emphasis."""
+    if token.tag in ("em", "strong"):
+        before = parent[-1] if len(parent) > 1 else ""
+        follows_operand = isinstance(before, str) and (before[-1:].isalnum() or before.endswith((")", "]", "/", ".")))
+        if follows_operand or token.markup.startswith("_"):  # as in x**2 + y**2, src/*/*.py and __init__
+            parent.append(token.markup)
+            return parent
+    node = [token.tag, token.info] if token.tag == "li" else [token.tag]
+    parent.append(node)
+    return node

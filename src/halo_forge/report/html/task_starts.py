@@ -1,0 +1,31 @@
+"""Finds the start of each problem's task, by which a reader recognises the problem in a list."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Mapping
+from itertools import dropwhile
+
+from halo_forge._util.privacy import without_home
+
+READ_CHARS = 2_000  # of a prompt
+_SHOWN_CHARS = 200
+_SAYS_NOTHING = re.compile(r"\W*$|```|(?:import|#include|using|package|use) |from \S+ import ")
+_MARKS = re.compile(r'^#{1,6} |^```.*|`|"""')  # of Markdown and docstrings
+
+
+def task_starts(prompts: Mapping[str, str]) -> dict[str, str]:
+    """One line for each prompt, by the same keys. It starts after imports, and after what most prompts start with."""
+    heads = {name: without_home(prompt[:READ_CHARS]).strip().splitlines() for name, prompt in prompts.items()}
+    counts = Counter(line for lines in heads.values() for line in set(lines))
+
+    def is_preamble(line: str) -> bool:
+        return counts[line] > max(1, len(heads) / 2) or _SAYS_NOTHING.match(line) is not None
+
+    return {name: _one_line(list(dropwhile(is_preamble, lines)) or lines) for name, lines in heads.items()}
+
+
+def _one_line(lines: list[str]) -> str:
+    text = " ".join(word for line in lines for word in _MARKS.sub("", line).split())
+    return text if len(text) <= _SHOWN_CHARS else f"{text[:_SHOWN_CHARS]}…"

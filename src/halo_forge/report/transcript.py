@@ -1,0 +1,86 @@
+"""Decides what a reader of an episode is shown, for the terminal and the HTML report. It formats nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from halo_forge.episode import AgentFormat, Call, Step
+from halo_forge.types import Outcome, Sample, Verdict
+
+_LONGEST_CYCLE = 4  # steps
+_FEWEST_FOLDED = 2  # a line in place of one step would save nothing
+
+
+@dataclass(frozen=True, slots=True)
+class Repetition:
+    """The steps from `first` to `last`, counted from 1, which repeat the `cycle` steps before them."""
+
+    first: int
+    last: int
+    cycle: int
+
+    def __str__(self) -> str:
+        before = self.first - 1
+        model = f"step {before}" if self.cycle == 1 else f"steps {self.first - self.cycle} to {before}"
+        return f"steps {self.first} to {self.last} repeat {model}, with the same results"
+
+
+def repetitions(steps: Sequence[Step]) -> Iterator[Repetition]:
+    """The stretches of steps that only repeat the steps before them, in order."""
+    actions = [_action(step) for step in steps]
+    at = shown_from = 0
+    while at < len(actions):
+        cycles = range(1, min(_LONGEST_CYCLE, at - shown_from) + 1)  # what is repeated has to be in sight
+        lengths = ((cycle, _repeated(actions, at, cycle)) for cycle in cycles)
+        found = next(((cycle, length) for cycle, length in lengths if length >= max(cycle, _FEWEST_FOLDED)), None)
+        if found is None:
+            at += 1
+        else:
+            cycle, length = found
+            yield Repetition(at + 1, at + length, cycle)
+            at = shown_from = at + length
+
+
+def _action(step: Step) -> object:
+    """What a step did and got. A model that is stuck often varies the words around its commands."""
+    calls = [(call.shown, call.output, call.exit_code) for call in step.calls]
+    return calls or step.text, step.format_error, step.rejected_calls, step.told, step.aside
+
+
+def _repeated(actions: Sequence[object], start: int, cycle: int) -> int:
+    """How many steps from `start` on equal the step that is `cycle` steps earlier."""
+    return next((at for at in range(start, len(actions)) if actions[at] != actions[at - cycle]), len(actions)) - start
+
+
+def failure_of(call: Call) -> str | None:
+    """How a command failed; ``None`` if it did not, or if an agent program ran it, which reports no exit status."""
+    if call.tool is not None or call.output is None or call.exit_code == 0:
+        return None
+    return "stopped at a limit" if call.exit_code is None else f"exit status {call.exit_code}"
+
+
+def text_without_command(step: Step, form: AgentFormat) -> str:
+    """A reply without the code block at its end that has its command, because the command is shown separately."""
+    if form is not AgentFormat.TEXT or not step.calls or not step.text:
+        return step.text
+    before, found, after = step.text.rpartition(step.calls[0].command or step.text)
+    text, _, fence = before.rstrip().rpartition("\n")
+    return text if found and fence.lstrip().startswith("```") and not after.strip("` \r\n") else step.text
+
+
+def missing_reply(step: Step) -> str | None:
+    """Why a step with a format error has no reply to show; ``None`` if it has one, or has no such error."""
+    if step.format_error is None or step.text.strip() or step.rejected_calls:
+        return None
+    return "the reply has no text, and no tool call is stored for it"
+
+
+def changed_nothing(sample: Sample, verdict: Verdict) -> bool:
+    """Whether an episode failed because it left the files as they were."""
+    return sample.episode is not None and verdict.outcome is Outcome.NO_CODE and not sample.text.strip()
+
+
+def detail_of(sample: Sample, verdict: Verdict) -> str:
+    """A verdict's detail. After `changed_nothing`, its first line is left out, because it says that in other words."""
+    return verdict.detail.partition("\n")[2] if changed_nothing(sample, verdict) else verdict.detail

@@ -1,0 +1,68 @@
+"""Finds the whole statement that a line of a suite belongs to, for the detail of a failed test.
+
+A traceback names one line, and the expected value is often on another. The suite is not parsed again, because that
+would take its time out of the solution's limit: only the lines around the failure are read.
+"""
+
+from __future__ import annotations
+
+_MAX_LINES_BACK = 50
+_MAX_READ_CHARS = 20_000
+_MAX_CHARS = 1200  # leaves room in a detail for the exception and the returned value
+_ASSERT = ("assert ", "assert(")
+
+
+def source_lines(source: str) -> list[str]:
+    """The lines as Python counts them. `str.splitlines` also splits at characters that a string may contain."""
+    return source.replace("\r\n", "\n").replace("\r", "\n").split("\n")
+
+
+def statement_at(lines: list[str], number: int) -> str:
+    """The statement at the line `number`, from 1, without its indentation. A long one loses its middle."""
+    at = number - 1
+    if not 0 <= at < len(lines):
+        return ""
+    # Since Python 3.11, a failed assert has the line of its condition, which may follow the keyword's.
+    earlier = range(at, max(-1, at - _MAX_LINES_BACK), -1)
+    start = next((one for one in earlier if lines[one].lstrip().startswith(_ASSERT)), at)
+    end = _end_of_statement(lines, start)
+    if end <= at:  # that assert is an earlier statement
+        start, end = at, _end_of_statement(lines, at)
+    indentation = lines[start][: len(lines[start]) - len(lines[start].lstrip())]
+    text = "\n".join(line.removeprefix(indentation) for line in lines[start:end]).strip()
+    half = _MAX_CHARS // 2
+    return text if len(text) <= _MAX_CHARS else f"{text[:half]} […] {text[-half:]}"
+
+
+def _end_of_statement(lines: list[str], start: int) -> int:
+    """The index after the last line of the statement at `start`, or after as much of it as is worth reading."""
+    depth, quote, read = 0, "", 0
+    for at in range(start, len(lines)):
+        read += len(lines[at])
+        if read > _MAX_READ_CHARS:
+            return at + 1
+        depth, quote, has_backslash = _scan(lines[at], depth, quote)
+        if depth <= 0 and not quote and not has_backslash:
+            return at + 1
+    return start + 1
+
+
+def _scan(line: str, depth: int, quote: str) -> tuple[int, str, bool]:
+    """The open brackets and the open quote after a line, and whether a backslash continues it."""
+    at = 0
+    while at < len(line):
+        character, length = line[at], 1
+        if character == "\\":
+            length = 2
+        elif quote:
+            if line.startswith(quote, at):
+                length, quote = len(quote), ""
+        elif character == "#":
+            break
+        elif character in "'\"":
+            quote = character * 3 if line.startswith(character * 3, at) else character
+            length = len(quote)
+        else:
+            depth += (character in "([{") - (character in ")]}")
+        at += length
+    return depth, quote, at > len(line)
