@@ -168,7 +168,7 @@ def test_repeated_steps_are_folded_and_a_link_unfolds_them(browser: Any, address
         "steps 2 to 5 repeat step 1, with the same results"
     )
     said = tab.locator("dialog .columns").all_inner_texts()
-    assert ["".join(said).count(words) for words in ("changed nothing", "change", "empty")] == [1, 1, 0]
+    assert ["".join(said).count(words) for words in ("no code", "change", "empty")] == [1, 1, 0]
     tab.get_by_role("link", name="step 3", exact=True).click()
     expect(tab.get_by_role("link", name="Step 3", exact=True)).to_be_in_viewport()
     page.check()

@@ -15,13 +15,13 @@ from pathlib import Path
 from playwright.sync_api import sync_playwright
 
 PICTURE = Path(__file__).parents[2] / "docs/report.png"
-_WIDTH = 1100
+_WIDTH = 1200
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("results", nargs="+", help="result files or folders, as for `halo-forge benchmark report`")
-    parser.add_argument("--height", type=int, default=652, help="how many pixels of the page to show, from its top")
+    parser.add_argument("--height", type=int, default=860, help="how many pixels of the page to show, from its top")
     options = parser.parse_args()
     chromium = shutil.which("chromium") or sys.exit("there is no chromium on the PATH")
 

@@ -244,5 +244,5 @@ def _verdict_line(one: JudgedSample) -> Text:
     verdict = one.verdict
     has_count = verdict.tests_total is not None and verdict.outcome is not Outcome.JUDGE_ERROR
     tests = f", {verdict.tests_passed} of {pluralise(verdict.tests_total or 0, 'test')} passed" if has_count else ""
-    why = f", {FACT_WORDS[Fact.NO_CHANGE][0]}" if changed_nothing(one.sample, verdict) else tests
+    why = f", {FACT_WORDS[Fact.NO_CHANGE][1]}" if changed_nothing(one.sample, verdict) else tests
     return Text.assemble(("verdict: ", "bold"), (verdict.outcome.value, OUTCOME_STYLES[verdict.outcome]), why)

@@ -117,7 +117,7 @@ def test_energy_that_was_not_measured_is_not_zero() -> None:
     data = summary()
     data["cycles"] = [cycle | {"energy_wh": None} for cycle in data["cycles"]]
     text = words_of(page_of(data))
-    assert "n/a" in text
+    assert '<th scope="col">energy</th>' not in page_of(data)
     assert "0 Wh" not in text
 
 

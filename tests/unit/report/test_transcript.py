@@ -7,8 +7,10 @@ from dataclasses import astuple
 import pytest
 
 from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
+from halo_forge.report.fact_text import FACT_WORDS
 from halo_forge.report.samples_terminal import ProblemView
 from halo_forge.report.transcript import failure_of, repetitions
+from halo_forge.results.failure_facts import Fact
 from halo_forge.results.inspecting import ProblemSamples
 from halo_forge.store import JudgedSample, Times
 from halo_forge.types import Outcome, Sample, Verdict
@@ -62,7 +64,7 @@ def shown(samples: int, *, is_full: bool = False) -> str:
 
 def test_show_starts_with_the_verdict_and_folds() -> None:
     text = shown(1)
-    assert text.splitlines()[1:3] == ["verdict: no_code, changed nothing", "  y is not judged"]
+    assert text.splitlines()[1:3] == [f"verdict: no_code, {FACT_WORDS[Fact.NO_CHANGE][1]}", "  y is not judged"]
     assert [text.count(part) for part in ("verdict", "cat x", "failed: exit status 1", "empty")] == [1, 1, 1, 0]
     assert "rejected call: bash {\n  format error: Bad." in text
     assert "(the reply has no text, and no tool call is stored for it)\n  format error: Worse." in text

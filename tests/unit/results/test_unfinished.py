@@ -143,7 +143,7 @@ def test_a_comparison_gives_no_verdict_on_it(store: RunStore, tmp_path: Path, ju
     assert (comparison.gate.outcome, comparison.pairs[0].difference) == (GateOutcome.UNDECIDED, None)
     assert comparison.headline.startswith("No verdict while a run is unfinished")
     for shown in (comparison, tabulate([running])):
-        assert b"UNFINISHED (running" in to_html(shown, evidences_of(shown))
+        assert b'<b class="badge">running</b>' in to_html(shown, evidences_of(shown))
 
 
 def test_a_file_that_cannot_be_read_is_named(tmp_path: Path) -> None:

@@ -343,7 +343,9 @@ def setting_rows(settings: Sequence[Mapping[str, str]]) -> Iterator[tuple[str, S
         values = [found.get(name, "") for found in settings]
         if len(set(values)) > 1:
             yield name, values, True
-        elif (value := _HASH.sub("", values[0])) not in _NOT_SET:
+            continue
+        value = _HASH.sub("", values[0]) if name.endswith(("hash", "prompts")) else values[0]
+        if value not in _NOT_SET:
             yield name, [value] * len(values), False
 
 

@@ -81,8 +81,8 @@ def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultE
     unjudged = unjudged_rows(evidences)
     by_result = (result.problems or {} for result in results)
     names = dict.fromkeys(chain(*by_result, *answers, (row["id"] for row in unjudged)))
-    stored = {name: problem for name in names if (problem := _stored_problem(name, evidences)) is not None}
-    starts = task_starts({name: problem.prompt for name, problem in stored.items()})
+    # Also of the problems that have no sample yet, because a served page adds their episodes when they start.
+    prompts = {name: problem.prompt for evidence in evidences[::-1] for name, problem in evidence.problems.items()}
     return {
         "models": [result.name for result in results],
         "hasBenchmarks": isinstance(comparison, Leaderboard),
@@ -90,7 +90,8 @@ def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultE
         "words": OUTCOME_MEANINGS,
         "endings": ENDING_MEANINGS,
         "facts": FACT_WORDS,
-        "problems": [{**_entry(name, stored.get(name), results, answers), "task": starts.get(name)} for name in names],
+        "problems": [_entry(name, _stored_problem(name, evidences), results, answers) for name in names],
+        "tasks": task_starts(prompts),
         "unjudged": unjudged,
     }
 

@@ -17,7 +17,7 @@ from halo_forge.report.html.parts import element
 from halo_forge.result import Result, RunState
 from halo_forge.results.raft_run import RaftRun
 
-_COLUMNS = ("run", "model", "problems", "state", "pass@1", "last change")
+_COLUMNS = ("run", "pass@1", "state", "model", "problems", "last change")
 _CHECKBOX = Markup('<input type="checkbox" name="run" value="{0}" aria-label="Compare {0}" data-role="tick {0}">')
 
 

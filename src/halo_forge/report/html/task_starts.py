@@ -12,7 +12,7 @@ from halo_forge._util.privacy import without_home
 READ_CHARS = 2_000  # of a prompt
 _SHOWN_CHARS = 200
 _SAYS_NOTHING = re.compile(r"\W*$|```|(?:import|#include|using|package|use) |from \S+ import ")
-_MARKS = re.compile(r'^#{1,6} |^```.*|`|"""')  # of Markdown and docstrings
+_MARKS = re.compile(r'^#{1,6} |^```.*|`|"""|\u200b')  # of Markdown, docstrings and the links of Trac
 
 
 def task_starts(prompts: Mapping[str, str]) -> dict[str, str]:

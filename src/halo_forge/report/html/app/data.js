@@ -40,11 +40,13 @@ function addUnjudged({ id, model, ...sample }) {
   samples.sort((a, b) => a.index - b.index);
 }
 
+const taskOf = (problem) => (typeof index.tasks[problem.id] === "string" ? index.tasks[problem.id] : ""); // its start
 const allModels = () => index.models.map((_, model) => model);
 const sampleAt = (problem, model, at) => problem.samples[model].find((sample) => sample.index === at);
 const isUnjudged = (sample) => sample.letter in UNJUDGED;
 const outcomeOf = (letter) => index.letters[letter] ?? UNJUDGED[letter][0];
-const wordsOf = (letter) => index.words[outcomeOf(letter)] ?? UNJUDGED[letter][1];
+const wordsOf = (letter) =>
+  (letter === "N" && hasEpisodes ? index.facts.no_change[1] : index.words[outcomeOf(letter)] ?? UNJUDGED[letter][1]);
 const glyphOf = (letter) => (letter === "A" ? "✓" : letter);
 const spaced = (name) => name.replaceAll("_", " ");
 const keyOf = (model) => "key m" + (model % 8) + (model < 8 ? "" : " again");

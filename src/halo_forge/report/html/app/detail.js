@@ -103,7 +103,7 @@ function heading(problem, place) {
   };
   const raw = make("button", { type: "button", "data-role": "raw", class: "quiet", "aria-pressed": String(showsRawText),
     title: "Show texts as they were written, without rendering their Markdown", click: toggleRaw }, "Raw");
-  const about = [problem.category, problem.language, hasEpisodes && problem.task].filter(Boolean).join(" · ");
+  const about = [problem.category, problem.language, hasEpisodes && taskOf(problem)].filter(Boolean).join(" · ");
   return make("div", { class: "detail-head" },
     make("h2", { id: "detail-title" }, ...nameNodes(problem.id), make("small", {}, ...visible(about))),
     make("div", { class: "buttons" }, raw, hasEpisodes ? lastStep : "", go(-1, "Previous", "back"), go(1, "Next", "on"), close));

@@ -23,15 +23,12 @@ function verdictColumn(problem, { model, sample, answer }, stored) {
   const part = make("section", { class: "column", "aria-label": index.models[model] },
     isComparison || samples.length > 1 ? modelHeading(problem, model) : "",
     samples.length > 1 ? picker(samples, model, sample) : "",
-    outcomeLine(letter, answer?.episode && letter === "N" ? noChangeWords(answer) : undefined));
+    outcomeLine(letter, letter === "N" && answer && !answer.changedNothing ? "" : undefined)); // then its details say why
   if (answer?.episode) part.append(episodeFigures(answer), ...factLines(model, answer), failureLine(model, answer.episode), matchLine(model, answer.episode));
   else if (answer) part.append(facts(answer));
   if (answer) part.append(...verdictParts(answer, stored));
   return part;
 }
-
-/** If an episode changed only files that do not count, the details of its verdict say so. */
-const noChangeWords = (answer) => (answer.changedNothing ? index.facts.no_change[0] : "");
 
 function episodeFigures(answer) {
   const { ending, refusal, steps, tokensIn, tokensOut, seconds } = answer.episode;

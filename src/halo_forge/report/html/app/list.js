@@ -35,8 +35,10 @@ function fitList() {
   place.classList.toggle("scroll", (place.querySelector("table")?.offsetWidth ?? 0) > place.offsetWidth);
 }
 
-/** The start of a problem's task. */
-const taskLine = (problem) => (problem.task ? make("span", { class: "task", dir: "ltr", title: problem.task }, ...visible(problem.task)) : "");
+function taskLine(problem) {
+  const task = taskOf(problem);
+  return task && make("span", { class: "task", dir: "ltr", title: task }, ...visible(task));
+}
 
 function statusWords(chosen) {
   const all = problems.reduce((sum, problem) => sum + problem.samples.flat().length, 0);

@@ -12,7 +12,7 @@ const COLUMNS = [
   numberColumn("seconds", "time", duration),
   { key: "files", title: isComparison ? "files" : "changed files", isNumber: isComparison,
     value: (sample) => sample.episode?.files?.length || undefined, cell: filesCell },
-  ...(isComparison ? [] : [{ key: "facts", title: "facts", value: (sample) => sample.episode?.facts?.length, cell: factLinks }]),
+  ...(isComparison ? [] : [{ key: "facts", title: "facts", value: (sample) => shownFacts(sample).length || undefined, cell: factLinks }]),
 ];
 const NAMED_FILES = 2;
 
@@ -125,8 +125,11 @@ function filesCell({ episode: { files } }) {
   return make("span", { title }, ...visible(names), more);
 }
 
+/** The facts of an episode that its verdict does not state already. */
+const shownFacts = (sample) => (sample.episode?.facts ?? []).filter((fact) => fact !== "no_change" || sample.letter !== "N");
+
 function factLinks(sample, model) {
-  return (sample.episode?.facts ?? []).map((fact) => {
+  return shownFacts(sample).map((fact) => {
     const [title, meaning] = index.facts[fact];
     return make("a", { class: "tag", href: linkToFilter("fact", fact, model), title: meaning }, title);
   });
