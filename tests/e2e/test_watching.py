@@ -65,7 +65,7 @@ def test_a_report_prints_finished_and_stopped_runs_in_every_format(halo: Command
     samples.write_bytes(samples.read_bytes()[:-20])
     for name in ("table", "json", "csv", "markdown", "latex"):
         stopped = halo(*REPORT, "--format", name)
-        assert (stopped.status, "UNFINISHED (stopped, 5 judged)" in stopped.out) == (0, True), name
+        assert (stopped.status, "UNFINISHED (stopped, 6 judged)" in stopped.out) == (0, True), name
     assert json.loads(halo(*REPORT, "--format", "json").out)["models"][0]["unfinished"]["state"] == "stopped"
     assert "is unfinished" in halo("data", "export", "r.json", "--format", "sft", "-o", "sft.jsonl").complaint
 

@@ -177,7 +177,9 @@ class ProblemView:
         yield _indented(f"{prompt}{self._shortened(call.shown)}", "cyan")
         if (failure := failure_of(call)) is not None:
             yield _indented(f"failed: {failure}", "red")
-        if call.output is not None:
+            # Our own loop tells the model the exit status in the first line.
+            yield _indented(self._shortened(f"{call.output}\n".removeprefix(f"{failure}\n")), depth=2)
+        elif call.output is not None:
             yield _indented(self._shortened(call.output), depth=2)
         else:  # only a command that submits has an exit status and no output
             yield _indented(f"({without_output if call.exit_code is None else 'submitted'})", "dim", depth=2)

@@ -51,7 +51,7 @@ def test_only_a_command_that_is_known_to_have_failed_is_marked() -> None:
 
 
 def shown(samples: int, *, is_full: bool = False) -> str:
-    failing = Step("Look.\n```bash\ncat x\n```", (Call("", "cat x", "no such file", 1),))
+    failing = Step("Look.\n```bash\ncat x\n```", (Call("", "cat x", "exit status 1\nno such file", 1),))
     steps = (Step("", format_error="Bad.", rejected_calls="bash {"), Step("", format_error="Worse."), *[failing] * 9)
     episode = Episode(AgentFormat.TEXT, "", "", steps, Ending.STEP_LIMIT)
     judged = []
@@ -65,7 +65,8 @@ def shown(samples: int, *, is_full: bool = False) -> str:
 def test_show_starts_with_the_verdict_and_folds() -> None:
     text = shown(1)
     assert text.splitlines()[1:3] == [f"verdict: no_code, {FACT_WORDS[Fact.NO_CHANGE][1]}", "  y is not judged"]
-    assert [text.count(part) for part in ("verdict", "cat x", "failed: exit status 1", "empty")] == [1, 1, 1, 0]
+    assert [text.count(part) for part in ("verdict", "cat x", "exit status", "empty")] == [1, 1, 1, 0]
+    assert "$ cat x\n  failed: exit status 1\n    no such file\n" in text
     assert "rejected call: bash {\n  format error: Bad." in text
     assert "(the reply has no text, and no tool call is stored for it)\n  format error: Worse." in text
     assert text.endswith("steps 4 to 11 repeat step 3, with the same results  --full shows them")
