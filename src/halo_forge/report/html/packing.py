@@ -29,7 +29,10 @@ from halo_forge.report.agent_text import ENDING_MEANINGS
 from halo_forge.report.chart_data import results_by_model
 from halo_forge.report.fact_text import FACT_WORDS
 from halo_forge.report.html.episodes import episode_fields, outline_fields
+from halo_forge.report.html.markdown import with_trees
+from halo_forge.report.html.task_starts import task_starts
 from halo_forge.report.terminal import OUTCOME_MEANINGS
+from halo_forge.report.transcript import changed_nothing, detail_of
 from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence, StoredAnswer
 from halo_forge.results.tries import first_try
@@ -72,12 +75,14 @@ def pack(
 
 
 def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence]) -> JSONObject:
-    """What the page's list needs: names, outcomes and outlines of episodes, and the words for them. It has no texts."""
+    """What the page's list needs: names, the starts of tasks, outcomes, outlines of episodes, and their words."""
     answers = [_by_problem(evidence) for evidence in evidences]
     results = [first_try(result) for result in results_by_model(comparison)]
     unjudged = unjudged_rows(evidences)
     by_result = (result.problems or {} for result in results)
     names = dict.fromkeys(chain(*by_result, *answers, (row["id"] for row in unjudged)))
+    # Also of the problems that have no sample yet, because a served page adds their episodes when they start.
+    prompts = {name: problem.prompt for evidence in evidences[::-1] for name, problem in evidence.problems.items()}
     return {
         "models": [result.name for result in results],
         "hasBenchmarks": isinstance(comparison, Leaderboard),
@@ -86,6 +91,7 @@ def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultE
         "endings": ENDING_MEANINGS,
         "facts": FACT_WORDS,
         "problems": [_entry(name, _stored_problem(name, evidences), results, answers) for name in names],
+        "tasks": task_starts(prompts),
         "unjudged": unjudged,
     }
 
@@ -107,7 +113,7 @@ def unjudged_rows(evidences: Sequence[ResultEvidence]) -> list[JSONObject]:
 
 def problem_content(name: str, evidences: Sequence[ResultEvidence]) -> JSONObject:
     """The whole texts of one problem, and of each result's answers to it."""
-    return _content(name, evidences, [_by_problem(evidence) for evidence in evidences])
+    return with_trees(_content(name, evidences, [_by_problem(evidence) for evidence in evidences]))
 
 
 def _stored_problem(name: str, evidences: Sequence[ResultEvidence]) -> StoredProblem | None:
@@ -204,7 +210,8 @@ def _answer(answer: StoredAnswer) -> JSONObject:
         "tokens": sample.n_tokens,
         "thinking": sample.think_tokens,
         "seed": sample.seed,
-        "detail": verdict.detail,
+        "detail": detail_of(sample, verdict),
+        "changedNothing": changed_nothing(sample, verdict) or None,
         "cpu": verdict.cpu_s,
         "wall": verdict.wall_s,
         "passed": verdict.tests_passed,
@@ -278,5 +285,6 @@ def _texts(value: object) -> Iterator[str]:
 
 
 def _block(content: JSONObject) -> str:
-    raw = json.dumps(content, separators=(",", ":")).encode("ascii")  # lone surrogates are kept as escapes
+    """The block of a content whose texts have been cut, so that their trees have no more than they have."""
+    raw = json.dumps(with_trees(content), separators=(",", ":")).encode("ascii")  # lone surrogates are kept as escapes
     return base64.b64encode(zlib.compress(raw, 6)).decode("ascii")
