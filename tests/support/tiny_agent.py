@@ -25,7 +25,7 @@ _CHECK = 'from twice import twice\nprint("1..1")\nprint("ok" if twice(5) == 5 * 
 
 def _project(name: str, factor: int) -> dict[str, Any]:
     files = {"twice.py": f"def twice(n):\n    return {name} * n\n", "fill.sh": 'sed -i "s/$1/$2/" twice.py\n'}
-    return project(name, files=files | {"check.py": _CHECK % factor})
+    return project(name, files=files | {"check.py": _CHECK % factor}, hidden=["check.py"])
 
 
 PROBLEMS = [_project("double", 2), _project("triple", 3)]

@@ -6,8 +6,9 @@ say how many problems would be needed to find out.
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import TypeVar
 
 from halo_forge.comparison.types import Change, Comparison, Pair, Row
 from halo_forge.episode import Ending
@@ -207,6 +208,7 @@ class Cell:
 
 
 Table = list[dict[str, Cell]]
+_Value = TypeVar("_Value", bound=str | Cell)
 """Rows of cells by the title of their column. The first column has the names."""
 
 
@@ -247,13 +249,17 @@ def comparison_table(comparison: Comparison) -> Table:
         cells["time"] = _time(row)
         cells["energy"] = energy_cell(row.result.energy_wh)
         table.append(cells)
-    return without_empty_columns(table, keep=("model", comparison.measure()))
+    return without_empty_columns(table, keep=[comparison.measure()])
 
 
-def without_empty_columns(table: Table, keep: Container[str]) -> Table:
-    """The table without the columns in which no value is known, except for those whose titles are in `keep`."""
-    empty = (Cell(UNKNOWN), Cell(""))
-    titles = [title for title in table[0] if title in keep or any(row[title] not in empty for row in table)]
+def without_empty_columns(table: Sequence[Mapping[str, _Value]], keep: Container[str] = ()) -> list[dict[str, _Value]]:
+    """The table without the columns in which no value is known. The first one stays, and those with titles in `keep`."""
+
+    def is_known(cell: _Value) -> bool:
+        return (cell.value if isinstance(cell, Cell) else cell) not in ("", UNKNOWN)
+
+    first, *others = table[0]
+    titles = [first, *(title for title in others if title in keep or any(is_known(row[title]) for row in table))]
     return [{title: row[title] for title in titles} for row in table]
 
 

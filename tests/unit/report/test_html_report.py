@@ -15,7 +15,8 @@ from typing import Any
 import pytest
 
 from halo_forge._util.truncate import CUT
-from halo_forge.comparison.build import build_comparison
+from halo_forge.comparison import Requirement, Rule
+from halo_forge.comparison.build import build_comparison, with_gate
 from halo_forge.comparison.types import Comparison
 from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.problems.jsonl import StoredProblem
@@ -28,7 +29,7 @@ from halo_forge.result import Result
 from halo_forge.results.beside import ResultEvidence, StoredAnswer
 from halo_forge.results.failure_facts import outline_of
 from halo_forge.types import JSONObject, Outcome, Sample, Verdict
-from support.comparing import changed, result
+from support.comparing import changed, discordant, result
 from support.reporting import HOSTILE, Structure
 
 PAIRS = [(4, 1), (4, 0), (4, 4)]
@@ -212,6 +213,13 @@ def test_a_running_run_is_not_red_but_a_stopped_one_is(state: str, is_red: bool)
         page = to_html(build_comparison(results, results[0].name, (1,)), [ResultEvidence()] * len(results)).decode()
         assert ('section class="warning"' in page, '<progress value="12" max="20"' in page) == (is_red, not is_red)
         assert page.count("the rates may mislead") == 1
+
+
+def test_a_gate_is_the_only_finding_of_its_page() -> None:
+    better, base = discordant(30, 10, 124)
+    comparison = build_comparison([result("base", base), result("new", better)], "base", (1,))
+    page = to_html(with_gate(comparison, Rule(Requirement.NO_WORSE, 3)), [ResultEvidence()] * 2).decode()
+    assert (page.count("+12.2 pts at"), page.count("95% CI")) == (1, 0)
 
 
 def test_what_nobody_acts_on_is_left_out() -> None:

@@ -31,13 +31,12 @@ from markupsafe import Markup
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.report.caveat_text import Severity
-from halo_forge.report.comparison_text import Cell
+from halo_forge.report.comparison_text import Cell, without_empty_columns
 from halo_forge.report.escaping import printable
 from halo_forge.report.html.build import Content, build
 from halo_forge.report.html.charts import colour
 from halo_forge.report.html.leaderboard import leaderboard_content
 from halo_forge.report.html.packing import pack, page_index
-from halo_forge.report.html.parts import without_empty_columns
 from halo_forge.report.html.raft import raft_content
 from halo_forge.report.html.runs import Baseline, ListedRun, runs_content
 from halo_forge.result import Result

@@ -100,7 +100,10 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     several = len(rows) > 1
     names = [row.result.name for row in rows]
     problems = rows[0].result.setting("problems", "name")
-    only = f"{names[0]} on {problems}" if isinstance(problems, str) else names[0]
+    title = " and ".join(names[:2]) + (" …" if len(rows) > 2 else "")
+    subject = f"{title} on {problems}" if isinstance(problems, str) else title
+    has_finding = several and comparison.gate is None  # a gate's own sentences are its finding
+    has_evidence = has_finding and len(rows) == 2 and not comparison.unfinished
     gaps = [(name, gap) for name, evidence in zip(names, evidences, strict=True) for gap in evidence.gaps]
     after_samples = (
         outcome_section(results_by_model(comparison), evidences),
@@ -114,12 +117,12 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         hardware_section(rows),
     )
     return Content(
-        title=" and ".join(names[:2]) + (" …" if len(rows) > 2 else ""),
-        headline=_headline(comparison) if several else only,
+        title=title,
+        headline=_headline(comparison) if has_finding else subject,
         subline=" · ".join(_subline(rows)),
         tiles=() if several else list(_tiles(rows[0])),
         summary=_summary(comparison) if several else (),
-        evidence=_evidence(*against_baseline(comparison)[0]) if len(rows) == 2 and not comparison.unfinished else "",
+        evidence=_evidence(*against_baseline(comparison)[0]) if has_evidence else "",
         gate=gate_lines(comparison),
         details=list(_details(comparison)),
         caveats=list(_caveats(comparison)),
@@ -202,7 +205,7 @@ def _details(comparison: Comparison) -> Iterator[str]:
         if len(pairs) > 1:
             yield line
         yield from sides(pair)
-    if len(pairs) == 1 and pairs[0].difference is not None:
+    if len(pairs) == 1 and pairs[0].difference is not None and comparison.gate is None:
         yield rerun_sentence(pairs[0])
 
 

@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 
 from markupsafe import Markup, escape
 
-from halo_forge.report.comparison_text import UNKNOWN, Cell
+from halo_forge.report.comparison_text import Cell
 from halo_forge.report.escaping import printable
 
 MOST_COLUMNS = 6  # results that fit side by side
@@ -74,17 +74,6 @@ def in_columns(table: Table, *, even_one: bool = False) -> Table:
     names_title, *titles = table[0]
     names = [name.value if isinstance(name, Cell) else name for name in (row[names_title] for row in table)]
     return [{"": title, **{name: row[title] for name, row in zip(names, table, strict=True)}} for title in titles]
-
-
-def without_empty_columns(table: Table) -> Table:
-    """A table without the columns in which no row has a value. The first column, which names the rows, stays."""
-    first, *others = table[0]
-    kept = [first, *(title for title in others if any(_has_value(row[title]) for row in table))]
-    return [{title: row[title] for title in kept} for row in table]
-
-
-def _has_value(cell: str | Cell) -> bool:
-    return (cell.value if isinstance(cell, Cell) else cell) not in ("", UNKNOWN)
 
 
 def text_lines(text: str) -> Markup:
