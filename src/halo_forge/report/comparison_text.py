@@ -253,7 +253,7 @@ def comparison_table(comparison: Comparison) -> Table:
 
 
 def without_empty_columns(table: Sequence[Mapping[str, _Value]], keep: Container[str] = ()) -> list[dict[str, _Value]]:
-    """The table without the columns in which no value is known. The first one stays, and those with titles in `keep`."""
+    """The table without the columns in which no value is known. The first one and those of `keep` stay."""
 
     def is_known(cell: _Value) -> bool:
         return (cell.value if isinstance(cell, Cell) else cell) not in ("", UNKNOWN)
