@@ -249,7 +249,8 @@ def comparison_table(comparison: Comparison) -> Table:
         cells["time"] = _time(row)
         cells["energy"] = energy_cell(row.result.energy_wh)
         table.append(cells)
-    return without_empty_columns(table, keep=[comparison.measure()])
+    explained = {title for cells in table for title, cell in cells.items() if cell.below}  # such as an unreachable --k
+    return without_empty_columns(table, keep={comparison.measure(), *explained})
 
 
 def without_empty_columns(table: Sequence[Mapping[str, _Value]], keep: Container[str] = ()) -> list[dict[str, _Value]]:
