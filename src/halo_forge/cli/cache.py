@@ -7,10 +7,10 @@ from pathlib import Path
 
 from halo_forge._util.cache import cache_root, directory_bytes, part_directory, remove_directory
 from halo_forge._util.cache_parts import PARTS
+from halo_forge._util.text import format_bytes
 from halo_forge.cli.terminal import note, out
 from halo_forge.cli.verbs.tools import CacheOptions
 from halo_forge.errors import UserError, pluralise, quote
-from halo_forge.report.plan_text import format_bytes
 from halo_forge.report.terminal import plain_table
 from halo_forge.tasks.swe_bench import cache as swe_bench
 

@@ -11,6 +11,7 @@ from enum import StrEnum
 
 from pydantic import BaseModel
 
+from halo_forge._util.text import without_spaces
 from halo_forge.project import PLACEHOLDER, Project
 from halo_forge.tasks.repository.jobs import Checkout
 from halo_forge.tasks.repository.verifier import Trial, parts_of, run_tests
@@ -77,7 +78,7 @@ class Screening:
 
     def __init__(self, checkout: Checkout) -> None:
         self._checkout = checkout
-        self._squeezed = {path: _squeezed(content) for path, content in checkout.tree.files.items()}
+        self._squeezed = {path: without_spaces(content) for path, content in checkout.tree.files.items()}
 
     def screen(self, problem: Problem, body: str) -> Problem | LeftOut:
         """The problem with its usable tests, its ``in_process`` setting and its time limit, or why it is rejected."""
@@ -113,13 +114,9 @@ class Screening:
 
     def _copy_of(self, body: str, project: Project) -> str | None:
         """The path of a file that has a copy of the removed body, which an answer could read; else ``None``."""
-        wanted = _squeezed(body.encode())
-        files = self._squeezed | {path: _squeezed(text.encode()) for path, text in project.files.items()}
+        wanted = without_spaces(body.encode())
+        files = self._squeezed | {path: without_spaces(text.encode()) for path, text in project.files.items()}
         return next((path for path, text in files.items() if len(wanted) >= _SHORTEST_BODY and wanted in text), None)
-
-
-def _squeezed(text: bytes) -> bytes:
-    return text.translate(None, b" \t\r\n")
 
 
 def _verdict(trial: Trial) -> Verdict:

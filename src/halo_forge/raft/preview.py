@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from halo_forge._util.text import format_bytes
 from halo_forge.errors import ModelError, pluralise
 from halo_forge.models import gguf
 from halo_forge.models.built_in import cached
@@ -24,7 +25,6 @@ from halo_forge.raft.examples import load_tokenizer
 from halo_forge.raft.plan import Plan, RunPaths
 from halo_forge.raft.split import Split, refuse_trained_on
 from halo_forge.raft.trial import check_enough_steps, checked_model_bytes
-from halo_forge.report.plan_text import format_bytes
 from halo_forge.runs.dry_run import with_downloads
 from halo_forge.runs.inputs import refuse_untrainable
 from halo_forge.runs.outputs import check_writable

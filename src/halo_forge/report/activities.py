@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from rich.console import Console
 from rich.progress import ProgressColumn, Task
 from rich.text import Text
+
+from halo_forge._util.periodic import periodically
 
 Activities = Callable[[], Sequence[str]]
 
@@ -29,17 +30,10 @@ class ActivityColumn(ProgressColumn):
 @contextmanager
 def activity_lines(console: Console, activities: Activities) -> Iterator[None]:
     """Print the activities now and then, unless the console is a terminal, which shows them live."""
-    ended = threading.Event()
 
-    def print_lines() -> None:
-        while not console.is_terminal and not ended.wait(_LINE_EVERY_S):
-            if under_way := activities():
-                console.print(Text(", ".join(under_way)), soft_wrap=True)
+    def print_line() -> None:
+        if not console.is_terminal and (under_way := activities()):
+            console.print(Text(", ".join(under_way)), soft_wrap=True)
 
-    thread = threading.Thread(target=print_lines, daemon=True)
-    thread.start()
-    try:
+    with periodically(_LINE_EVERY_S, print_line):
         yield
-    finally:
-        ended.set()
-        thread.join()

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from halo_forge._util.cache import free_bytes
 from halo_forge._util.privacy import without_home
+from halo_forge._util.text import format_bytes
 from halo_forge.errors import pluralise
 from halo_forge.plan import DryRun, EnginePlan, EpisodePlan, Precision, RunPlan, Typical, total
 from halo_forge.report.escaping import printable
@@ -150,13 +151,6 @@ def _disk_rows(plan: DryRun) -> Iterator[_Row]:
 
 def _free(path: str) -> str:
     return f"{format_bytes(free_bytes(Path(path)))} free"
-
-
-def format_bytes(size: int) -> str:
-    """A size with a decimal unit, such as ``98 MB`` or ``4.2 GB``."""
-    if size >= 1e9:
-        return f"{size / 1e9:,.1f} GB"
-    return f"{size / 1e6:.0f} MB" if size >= 1e6 else f"{size / 1e3:.0f} kB"
 
 
 def _precision_rows(plan: DryRun) -> Iterator[_Row]:

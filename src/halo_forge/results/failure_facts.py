@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
+from halo_forge._util.text import NO_NETWORK
 from halo_forge.episode import Call, Ending, Step
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.problems.references import changed_files
@@ -29,7 +30,6 @@ _DOWNLOAD = re.compile(
     re.MULTILINE | re.VERBOSE,
 )
 _DOWNLOAD_WORDS = ("install", "download", "update", " add", " get", "http", "fetch", "pull")
-_NO_NETWORK = ("failure in name resolution", "Network is unreachable", "Could not resolve host", "EAI_AGAIN")
 _HERE_DOCUMENT = re.compile(r"<<-? ?['\"]?(\w+)['\"]?")
 
 
@@ -144,7 +144,7 @@ def _first_download(steps: Sequence[Step]) -> int | None:
 
 def _uses_network(call: Call) -> bool:
     # A command that succeeds may only show a source file with these words.
-    if call.exit_code != 0 and call.output and any(words in call.output for words in _NO_NETWORK):
+    if call.exit_code != 0 and call.output and NO_NETWORK.search(call.output):
         return True
     command = _without_here_documents(call.command)
     return any(word in command for word in _DOWNLOAD_WORDS) and _DOWNLOAD.search(command) is not None

@@ -10,6 +10,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 
+from halo_forge._util.periodic import periodically
 from halo_forge.episode import Ending, EpisodeProgress
 from halo_forge.events import Done, InterimResults, Listener, Progress
 from halo_forge.metrics import mean_pass_at_k
@@ -186,19 +187,10 @@ class Counts:
 @contextlib.contextmanager
 def reporting(counts: Counts, listener: Listener) -> Iterator[None]:
     """Send `Progress` events to `listener` at regular intervals until the context ends."""
-    finished = threading.Event()
-
-    def report() -> None:
-        while not finished.wait(_REPORT_EVERY_S):
-            listener(counts.progress())
-
     listener(counts.progress())
-    thread = threading.Thread(target=report, daemon=True)
-    thread.start()
     try:
-        yield
+        with periodically(_REPORT_EVERY_S, lambda: listener(counts.progress())):
+            yield
     finally:
-        finished.set()
-        thread.join()
         listener(counts.progress(fresh=True))
         listener(Done())

@@ -6,12 +6,12 @@ A project's own tools may need such a copy: mocha, for example, imports the libr
 from __future__ import annotations
 
 import json
-import re
 import tomllib
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from halo_forge._util.text import without_spaces
 from halo_forge.dependencies.installed.base import named, version_numbers
 from halo_forge.project import Project, Tree
 
@@ -57,16 +57,12 @@ def _versions(tree: Tree, manifest: str, name: str) -> Iterator[list[int]]:
 def _added_lines(project: Project) -> set[bytes]:
     lines = set()
     for path, text in project.reference.items():
-        before = _squeezed(project.tree.files.get(path, b""))
-        after = map(_squeezed, text.encode(errors="replace").splitlines())
+        before = without_spaces(project.tree.files.get(path, b""))
+        after = map(without_spaces, text.encode(errors="replace").splitlines())
         lines |= {line for line in after if len(line) >= _SHORTEST_LINE and line not in before}
     return lines
 
 
 def _has_any(directory: Path, lines: set[bytes]) -> bool:
-    contents = (_squeezed(file.read_bytes()) for file in directory.rglob("*") if file.is_file())
+    contents = (without_spaces(file.read_bytes()) for file in directory.rglob("*") if file.is_file())
     return bool(lines) and any(line in content for content in contents for line in lines)
-
-
-def _squeezed(content: bytes) -> bytes:
-    return re.sub(rb"\s+", b"", content)

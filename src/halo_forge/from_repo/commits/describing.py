@@ -8,6 +8,7 @@ import threading
 from collections.abc import Iterable, Sequence
 from typing import cast
 
+from halo_forge._util.text import without_spaces
 from halo_forge.errors import Cancelled, ModelError, quote
 from halo_forge.events import Listener
 from halo_forge.from_repo.commits.change import Change, Edit
@@ -121,20 +122,16 @@ def describing_prompt(change: Change, message: str, failing: Sequence[str]) -> s
 
 def quoted_line(description: str, change: Change) -> str | None:
     """A line of the change's code that a description repeats. Signatures, texts and what the tests have may be."""
-    told = _squeezed(description)
-    allowed = _squeezed("".join(edit.after for edit in change.tests))
+    told = without_spaces(description)
+    allowed = without_spaces("".join(edit.after for edit in change.tests))
     for edit in change.source:
-        signatures = [_squeezed(one.signature) for one in definitions(edit.path, edit.after)]
+        signatures = [without_spaces(one.signature) for one in definitions(edit.path, edit.after)]
         for line in edit.added_lines():
-            code = _squeezed(line).rstrip("{:;,")
+            code = without_spaces(line).rstrip("{:;,")
             is_quoted = len(code) >= _SHORTEST_QUOTE and code in told and not _NO_CODE.match(line)
             if is_quoted and code not in allowed and not any(code in signature for signature in signatures):
                 return line.strip()
     return None
-
-
-def _squeezed(text: str) -> str:
-    return "".join(text.split())
 
 
 def _diff(edits: Iterable[Edit]) -> str:

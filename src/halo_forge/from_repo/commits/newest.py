@@ -13,6 +13,7 @@ from importlib.metadata import distributions
 from pathlib import Path
 
 from halo_forge._util.cache import cache_path
+from halo_forge._util.text import NO_NETWORK
 from halo_forge.dependencies.installed import ECOSYSTEMS
 from halo_forge.errors import UserError, pluralise, quote, quote_path
 from halo_forge.events import Listener, Note, Waiting
@@ -22,7 +23,7 @@ from halo_forge.from_repo.commits.projects import Projects
 from halo_forge.from_repo.commits.runners import PYTEST
 from halo_forge.from_repo.commits.suites import Commands
 from halo_forge.from_repo.commits.trees import NOT_CHECKED_OUT, CommitFiles
-from halo_forge.from_repo.commits.trials import Trial, best_trial, with_status
+from halo_forge.from_repo.commits.trials import Trial, best_trial, in_only_some, with_status
 from halo_forge.project import Roles, Tree
 from halo_forge.store.files import atomic_write, store_errors
 from halo_forge.tasks.project.expected import expected_from
@@ -33,10 +34,6 @@ from halo_forge.types import Problem
 REPEATS = 3  # a test that passes by chance would fail right answers
 _MOST_SUITES = 3  # that are tried until one works
 _SHOWN_LINES = 12
-_NEEDS_NETWORK = re.compile(
-    r"ENOTFOUND|EAI_AGAIN|Could not resolve host|Temporary failure in name resolution|Network is unreachable"
-    r"|UnknownHostException|Couldn't resolve host"
-)
 _NOT_IN_CACHE = re.compile(r"disabled by GOPROXY=off|in offline mode|--offline was specified|FULLY_DISCONNECTED")
 _DENIED = re.compile(r"Permission denied|EACCES")
 _PATH = re.compile(r"[\w.@+-]+(?:/[\w.@+-]+)*\.\w+")
@@ -93,8 +90,7 @@ def try_newest(projects: Projects, files: CommitFiles, listener: Listener, *, re
     expected = expected_from((), trial.first.tests)
     failed_again = frozenset[str]().union(*(with_status(Status.FAILED, expected, again) for again in trial.repeats))
     # A test that every repetition lacks has the time in its name.
-    lost = [with_status(Status.MISSING, expected, again) for again in trial.repeats] or [frozenset()]
-    failed_again |= frozenset[str]().union(*lost) - frozenset.intersection(*lost)
+    failed_again |= in_only_some([with_status(Status.MISSING, expected, again) for again in trial.repeats])
     failing = trial.names(Status.FAILED)
     return Newest(commands, passing, failing, (passing - failing) & failed_again)
 
@@ -155,7 +151,7 @@ def _lacks(projects: Projects, files: CommitFiles, trial: Trial) -> Iterator[str
         yield f"the sandbox of root runs as another user, and it says {denied[0]!r}; make the packages readable for all"
     if _NOT_IN_CACHE.search(output):
         yield "the package manager's cache lacks a package, and nothing is downloaded; run the tests once in the clone"
-    if _NEEDS_NETWORK.search(output):
+    if NO_NETWORK.search(output):
         yield "the tests use a network, and the sandbox has none"
     for name in missing:
         if "/" not in name and (program := shutil.which(name)) is not None and f"{name}: " in output:

@@ -18,7 +18,7 @@ from halo_forge.from_repo.commits.knowledge import Knowledge
 from halo_forge.from_repo.commits.newest import REPEATS, Newest
 from halo_forge.from_repo.commits.roles import is_build_file
 from halo_forge.from_repo.commits.suites import Commands
-from halo_forge.from_repo.commits.trials import Trial, best_trial, run_trial, with_status
+from halo_forge.from_repo.commits.trials import Trial, best_trial, in_only_some, run_trial, with_status
 from halo_forge.from_repo.screening import LeftOut, Reason
 from halo_forge.project import Project
 from halo_forge.tasks.commit import inline_tests
@@ -128,7 +128,7 @@ class Screening:
 
     def _in_only_some(self, runs: Sequence[TestRun]) -> frozenset[str]:
         """The tests that one repetition has and another lacks, for example because it crashed or hung."""
-        return frozenset[str]().union(*(self._ran_in([run]) for run in runs)) - self._ran_in(runs)
+        return in_only_some([self._ran_in([run]) for run in runs])
 
     def _why_no_test_fails(self) -> LeftOut:
         changed = [edit.path for edit in self._change.source]

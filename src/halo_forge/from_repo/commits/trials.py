@@ -116,3 +116,8 @@ def with_status(status: Status, expected: Sequence[ExpectedTest], run: TestRun) 
     if run.execution.killed_by is not None:
         return frozenset()
     return frozenset(test.name for test in results_of(expected, run.tests) if test.status is status)
+
+
+def in_only_some(repetitions: Sequence[frozenset[str]]) -> frozenset[str]:
+    """The test names that some of the repetitions have, but not all."""
+    return frozenset.union(*repetitions) - frozenset.intersection(*repetitions) if repetitions else frozenset()

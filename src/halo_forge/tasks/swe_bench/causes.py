@@ -5,12 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from halo_forge._util.text import NO_NETWORK
 from halo_forge.tasks.project import messages
 
 _MOST_NAMED = 5
-_NO_NETWORK = re.compile(
-    r"Network is unreachable|Temporary failure in name resolution|Name or service not known|Could not resolve host"
-)
 _SKIPPED_IMPORT = re.compile(r"could not import '([\w.]+)'")  # by pytest.importorskip
 
 
@@ -21,7 +19,7 @@ def of_the_machine(log: str, left_out: Sequence[str]) -> list[str]:
         left_out: the pinned Python packages that could not be installed.
     """
     found = []
-    if (words := _NO_NETWORK.search(log)) is not None:
+    if (words := NO_NETWORK.search(log)) is not None:
         found.append(f"the tests have no network here, and their log says {words[0]!r}")
     if left_out:
         found.append(f"these packages could not be installed: {_some(left_out)}")

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from statistics import fmean
 
 from halo_forge._util.cache import free_bytes
+from halo_forge._util.text import format_bytes
 from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import Cancelled, pluralise
 from halo_forge.events import Listener, Note, waiting
@@ -103,7 +104,7 @@ def _announce(instances: Sequence[Instance], verifier: InstanceVerifier, listene
     steps = _steps(instances, verifier)
     total = sum((step.cost for step in steps), Cost())
     if len(steps) > 1 or total.cpu_s >= _WORTH_A_NOTE_S:
-        cost = f"about {_size(total.size_bytes)} in {cache.root()}, and {_duration(total.cpu_s)} of CPU time"
+        cost = f"about {format_bytes(total.size_bytes)} in {cache.root()}, and {_duration(total.cpu_s)} of CPU time"
         listener(Note(f"setting up, once: {'; '.join(step.what for step in steps)}. That takes {cost}"))
 
 
@@ -178,10 +179,6 @@ def _builds(instances: Sequence[Instance], verifier: InstanceVerifier) -> Iterat
     if lacking := [one for one in systems if one is not None and not one.is_built]:
         names = sorted({name for one in lacking for name in one.obtainable})
         yield _Step(f"the system packages {', '.join(names)}", sum(map(estimates.system_packages, lacking), Cost()))
-
-
-def _size(size_bytes: float) -> str:
-    return f"{size_bytes / 1e9:.1f} GB" if size_bytes >= 1e9 else f"{size_bytes / 1e6:.0f} MB"
 
 
 def _duration(seconds: float) -> str:

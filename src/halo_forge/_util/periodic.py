@@ -1,0 +1,23 @@
+"""Repeats an action in the background, for example to show progress."""
+
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+
+@contextmanager
+def periodically(every_s: float, action: Callable[[], None]) -> Iterator[None]:
+    """Call `action` in a thread after each `every_s` seconds. No call is under way once the context has ended."""
+    ended = threading.Event()
+
+    def repeat() -> None:
+        while not ended.wait(every_s):
+            action()
+
+    thread = threading.Thread(target=repeat, daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        thread.join()

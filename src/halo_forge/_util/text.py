@@ -1,0 +1,22 @@
+"""Small ways to write, compare and recognise text, which several packages need."""
+
+import re
+from typing import AnyStr
+
+NO_NETWORK = re.compile(
+    r"Network is unreachable|(?:Temporary )?failure in name resolution|Name or service not known"
+    r"|Could(?: not|n't) resolve host|ENOTFOUND|EAI_AGAIN|UnknownHostException"
+)
+"""What libc, curl, Node.js and Java say without a network. It explains a failure, and decides no verdict."""
+
+
+def format_bytes(size: float) -> str:
+    """A size with a decimal unit, such as ``98 MB`` or ``4.2 GB``."""
+    if size >= 1e9:
+        return f"{size / 1e9:,.1f} GB"
+    return f"{size / 1e6:.0f} MB" if size >= 1e6 else f"{size / 1e3:.0f} kB"
+
+
+def without_spaces(text: AnyStr) -> AnyStr:
+    """The text without any white space, so that code can be found however it is formatted."""
+    return text[:0].join(text.split())
