@@ -29,6 +29,7 @@ def test_every_hint_does_what_it_says(halo: CommandLine) -> None:
     halo.write("answers.jsonl", *({**one, "finish_reason": "length"} for one in answers))
     first = halo(*RUN, "-n4", "--stop", "it's", "--max-tokens=7", "--fresh", "--output", "my run.json")
     assert first.status == 0, first.err
+    assert first.out.count("token limit") == 1
     there = (halo.directory / "my run.samples.jsonl").read_bytes()
     commands = hints(first)
     assert list(commands) == ["let it write more", "look at every sample", "add samples for pass@10"]

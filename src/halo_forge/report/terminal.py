@@ -94,9 +94,9 @@ def next_steps(
             more = advised_budget(limit + (budget or 0))
             options = {"--think-budget": str(more), "--output": _sibling_result(result_file, f"think-{more}")}
             yield f"let it think longer: {tokens.thinking_cut} of {judged} samples got to no answer", again(options)
-        if (cut := tokens.truncated - tokens.thinking_cut) > _MANY_CUT * judged:
+        if tokens.truncated - tokens.thinking_cut > _MANY_CUT * judged:
             options = {"--max-tokens": str(2 * limit), "--output": _sibling_result(result_file, f"tokens-{2 * limit}")}
-            yield f"let it write more: the token limit cut short {cut} of {judged} samples", again(options)
+            yield "let it write more", again(options)
     if result.can_continue and result.agent is not None:
         at_limit = pluralise(result.agent.continuable, "episode")
         doubled = 2 * result.setting("sampling", "agent", "max_steps")
@@ -256,8 +256,7 @@ def _facts(result: Result) -> Iterator[Text]:
     if tokens.completion is not None:
         speed = "" if tokens.per_second is None else f", {tokens.per_second:.0f} tokens/s"
         thought = f", of them {tokens.thinking:,} of thinking" if tokens.thinking else ""
-        cut = f", {pluralise(tokens.truncated, 'sample')} cut at the token limit" if tokens.truncated else ""
-        yield Text(f"{tokens.completion:,} tokens generated{thought}{speed}{cut}")
+        yield Text(f"{tokens.completion:,} tokens generated{thought}{speed}")
     if result.cost is not None:
         later = [one.cost for one in result.later_tries.values() if one.cost is not None]
         more = f", and {_dollars(sum(later))} for the later tries" if later else ""
