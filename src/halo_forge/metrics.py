@@ -155,6 +155,10 @@ def mean_pass_at_k(counts: Sequence[tuple[int, int]], k: int) -> Estimate:
     quantile is that of Student's t with P-1 degrees of freedom, not the normal one. The interval stays sensible where
     "mean plus or minus two standard errors" does not: for few problems and for rates near 0 or 1 ([Bowyer]).
 
+    Problems that resemble each other do not show that all do: a share ``u = q**2 / (P + q**2)``, with the quantile q,
+    may be of a kind that was not drawn. So the interval includes at least ``x(1-u)`` to ``x + u(1-x)``, where that kind
+    always fails or always passes. With one sample for each problem, Wilson's interval is always that wide.
+
     Returns:
         The estimate. Its value and interval are ``None`` if there are no problems or any problem has n < k: pass@k is
         then undefined, and a mean over the remaining problems would be biased. With a single problem the interval is
@@ -277,7 +281,11 @@ def _estimate(rate: float, variance: float, problems: int, max_size: int, sample
     size = float(problems)
     if variance > 0:
         size = max(size, min(rate * (1 - rate) / variance, float(max_size)))
-    low, high = wilson_interval(rate, size, float(stdtrit(problems - 1, 0.975)))
+    quantile = float(stdtrit(problems - 1, 0.975))
+    low, high = wilson_interval(rate, size, quantile)
+    if size > problems:  # otherwise the interval already allows for problems of a kind that was not drawn
+        _, unseen = wilson_interval(0.0, problems, quantile)
+        low, high = min(low, rate * (1 - unseen)), max(high, rate + unseen * (1 - rate))
     return Estimate(rate, low, high, problems, samples)
 
 

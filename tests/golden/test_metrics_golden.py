@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from collections.abc import Callable
 from fractions import Fraction
 
 import numpy as np
@@ -131,12 +132,20 @@ def test_interval_follows_its_formula() -> None:
 
 
 def test_effective_sample_size_stays_between_problems_and_samples() -> None:
-    # Rates that hardly differ: no better than 2 * 10 independent samples.
-    found = mean_pass_at_k([(10, 5), (10, 6)], 1)
-    assert (found.low, found.high) == pytest.approx(wilson_interval(0.55, 20, 12.706204736174694))
+    # Rates that hardly differ: no better than 1,000 * 10 independent samples.
+    found = mean_pass_at_k([(10, 5), (10, 6)] * 500, 1)
+    assert (found.low, found.high) == pytest.approx(wilson_interval(0.55, 10_000, 1.9623414611334487))
     # Rates that do not differ at all: no better than two problems.
     found = mean_pass_at_k([(10, 5), (10, 5)], 1)
     assert (found.low, found.high) == pytest.approx(wilson_interval(0.5, 2, 12.706204736174694))
+
+
+@pytest.mark.parametrize("of", [lambda counts: mean_pass_at_k(counts, 1), mean_rate])
+def test_one_odd_sample_does_not_narrow_the_interval(of: Callable[[list[tuple[int, int]]], Estimate]) -> None:
+    assert of([(20, 0)] * 40).high == pytest.approx(0.092791, abs=1e-6)
+    assert of([(20, 0)] * 39 + [(20, 1)]).high == pytest.approx(0.093925, abs=1e-6)
+    assert of([(20, 20)] * 5).low == pytest.approx(0.393433, abs=1e-6)
+    assert of([(20, 20)] * 4 + [(20, 19)]).low == pytest.approx(0.389499, abs=1e-6)
 
 
 def test_mean_pass_at_k_is_rounded_once() -> None:
@@ -164,11 +173,11 @@ def test_mean_rate_pools_the_samples() -> None:
 
 
 def test_mean_rate_with_unequal_samples() -> None:
-    counts = [(2, 2), (4, 1), (10, 6), (8, 8)]
-    p, samples = 17 / 24, 24
-    s2 = 4 / 3 * sum((c - p * n) ** 2 for n, c in counts) / samples**2
+    counts = [(2, 2), (4, 1), (10, 6), (8, 8)] * 10
+    p, samples = 17 / 24, 240
+    s2 = 40 / 39 * sum((c - p * n) ** 2 for n, c in counts) / samples**2
     found = mean_rate(counts)
-    assert (found.low, found.high) == pytest.approx(wilson_interval(p, p * (1 - p) / s2, 3.182446305284263))
+    assert (found.low, found.high) == pytest.approx(wilson_interval(p, p * (1 - p) / s2, 2.022690920036761))
 
 
 @pytest.mark.parametrize(
@@ -240,6 +249,16 @@ def test_interval_holds_the_truth(problems: int, n: int, k: int, shape: tuple[fl
     found = [mean_pass_at_k([(n, c) for c in run], k) for run in runs]
     covered = sum(e.low is not None and e.high is not None and e.low <= truth <= e.high for e in found)
     assert 0.92 <= covered / len(found) <= 0.99
+
+
+@pytest.mark.parametrize(("problems", "known"), [(5, 0.2), (20, 0.05), (40, 0.03)])
+def test_interval_holds_the_truth_if_a_model_knows_few_problems(problems: int, known: float) -> None:
+    """Many runs draw none of those problems, and pass only a sample here and there."""
+    rng, luck = np.random.default_rng(22), 0.005
+    runs = rng.binomial(20, np.where(rng.random((1500, problems)) < known, 1.0, luck)).tolist()
+    found = [mean_pass_at_k([(20, c) for c in run], 1) for run in runs]
+    truth = known + (1 - known) * luck
+    assert sum(e.low is not None and e.high is not None and e.low <= truth <= e.high for e in found) >= 0.92 * len(runs)
 
 
 def test_interval_of_a_rate_holds_the_truth_with_unequal_samples() -> None:
