@@ -136,7 +136,8 @@ def hub_to_problem(record: Record, source: Source) -> Problem:
     """Convert a hub record to a problem. A record without EvalPlus's test loop is read as plain HumanEval or MBPP."""
     if "test_list" in record.data:
         problem = mbpp.to_problem(record, source)
-        docstring = f'"""\n{record.data["prompt"]}\n{record.data["test_list"][0]}\n"""\n'  # as in EvalPlus's own file
+        asked = record.data.get("prompt") or record.data["text"]  # the key of MBPP's full set
+        docstring = f'"""\n{asked}\n{record.data["test_list"][0]}\n"""\n'  # as in EvalPlus's own file
         problem = replace(problem, texts={"evalplus_prompt": docstring})
     else:
         problem = humaneval.to_problem(record, source)

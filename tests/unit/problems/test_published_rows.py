@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from halo_forge import Judge
+from halo_forge.problems import load_problems
 from halo_forge.problems.datasets.tolerance import stated
 from halo_forge.problems.rows import read_row
 
@@ -139,3 +141,12 @@ def test_such_inputs_are_left_out_of_the_hubs_format_too() -> None:
     row = {"prompt": "?", "code": "def f(a, b): ...", "test_list": ["assert f([], 0) is None"], "test": test}
     suites = (str(read_row({"task_id": number, **row}).tests) for number in (255, 256))
     assert [re.findall(r"^assert _agrees\(f, (\d)", suite, re.M) for suite in suites] == [["0", "2"], ["0", "1", "2"]]
+
+
+def test_a_row_of_the_hubs_format_may_have_the_task_under_text(tmp_path: Path) -> None:
+    test = "inputs = [[1]]\nresults = [1]\nfor i, inp in enumerate(inputs):\n    assertion(f(*inp), exp, 0)\n"
+    row = {"code": "def f(a): ...", "test_list": ["assert f(1) == 1"], "test": test}
+    rows = ({"task_id": 1, "prompt": "Copy.", **row}, {"task_id": 2, "text": "Copy.", **row})
+    (tmp_path / "set.jsonl").write_text("\n".join(map(json.dumps, rows)))
+    first, second = load_problems(str(tmp_path / "set.jsonl")).problems
+    assert first.texts == second.texts == {"evalplus_prompt": '"""\nCopy.\nassert f(1) == 1\n"""\n'}
