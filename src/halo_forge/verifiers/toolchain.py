@@ -235,7 +235,9 @@ def find_tool(tool: Tool) -> Path:
 
 def version_of(tool: Tool, path: Path) -> str:
     """The first line of the tool's version output, with its name in front if it is missing."""
-    output = subprocess.run([path, *tool.version], capture_output=True, text=True, timeout=60, check=False).stdout
+    env = {**os.environ, "GO_TELEMETRY_CHILD": "2"}  # or go leaves a process of its telemetry behind, once a day
+    command = [str(path), *tool.version]
+    output = subprocess.run(command, env=env, capture_output=True, text=True, timeout=60, check=False).stdout
     line = output.splitlines()[0] if output else "of unknown version"
     return line if tool.name in line.lower() else f"{tool.name} {line}"
 
