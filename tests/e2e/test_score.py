@@ -34,6 +34,13 @@ def test_human_eval_completions_of_a_subset(halo: CommandLine) -> None:
     assert [line["index"] for line in halo.lines("r.samples.jsonl")].count(1) == 4
 
 
+def test_pass_at_1_is_shown_if_no_k_has_enough_samples(halo: CommandLine) -> None:
+    halo.write("s.jsonl", *({"task_id": p.id, "completion": p.solution} for p in HUMANEVAL[:2]))
+    answer = halo("benchmark", "score", "s.jsonl", "--prompts", "humaneval", "--k", "5", "--output", "r.json")
+    rows = [line.split()[:2] for line in answer.out.splitlines() if line.startswith("pass@")]
+    assert rows == [["pass@1", "100.0%"], ["pass@5", "n/a"]]
+
+
 def test_solutions_use_the_imports_and_helpers_of_the_prompt(halo: CommandLine) -> None:
     chosen = [p for p in HUMANEVAL if p.id in ("HumanEval/0", "HumanEval/32", "HumanEval/38", "HumanEval/50")]
     lines = []

@@ -11,7 +11,7 @@ from dataclasses import asdict
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison.types import Comparison, Pair, Row
 from halo_forge.report.comparison_text import against_baseline, comparison_table, headline, sentence, verdict
-from halo_forge.report.gate_text import gate_lines
+from halo_forge.report.gate_text import gate_sentence
 from halo_forge.report.resource_text import amounts, pareto_fronts
 from halo_forge.report.table_formats import csv_text, latex_text, markdown_text
 from halo_forge.results.result_file import COMPARISON
@@ -60,9 +60,9 @@ def _gate(comparison: Comparison) -> JSONObject | None:
                 "interval": _bounds(one.low, one.high),
                 "more_problems": one.more_problems,
                 "samples_needed": one.samples_needed,
-                "sentence": line,
+                "sentence": gate_sentence(comparison, comparison.baseline, gate.rule, one),
             }
-            for one, (_, line) in zip(gate.candidates, gate_lines(comparison), strict=True)
+            for one in gate.candidates
         ],
     }
 

@@ -29,7 +29,7 @@ from halo_forge.report.comparison_text import (
     sides,
 )
 from halo_forge.report.comparison_text import Table as CellTable
-from halo_forge.report.gate_text import gate_lines
+from halo_forge.report.gate_text import gate_lines, worst_first
 from halo_forge.report.resource_text import resource_legend, resource_table
 from halo_forge.report.terminal import plain_table
 
@@ -119,9 +119,11 @@ def _cell(cell: Cell) -> Text:
 def _foremost(comparison: Comparison) -> Pair | None:
     """The pair of results whose gained and lost problems are listed; ``None`` if there is none.
 
-    It is the baseline and the best-scoring result that has problems in common with it.
+    It is the baseline and the best-scoring result that has problems in common with it, or the one that decides a gate.
     """
     names = [row.result.name for row in best_first(comparison)]
+    if comparison.gate is not None:
+        names = [one.name for one in worst_first(comparison.gate)]
     return next((pair for name in names if (pair := comparison.against_baseline(name)) and pair.problems), None)
 
 

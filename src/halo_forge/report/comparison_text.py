@@ -73,7 +73,7 @@ def headline(comparison: Comparison) -> str:
     if not unsure:
         return f"{text} Distinguishable from all the others."
     if not sure:
-        return f"{text} Not distinguishable from any other."
+        return f"{text} Not distinguishable from any of the others."
     return f"{text} Distinguishable from {', '.join(sure)}; not distinguishable from {', '.join(unsure)}."
 
 
@@ -146,9 +146,11 @@ def _of_two(comparison: Comparison, best: Row, other: Row) -> str:
         return f"{best.result.name} is better than {other.result.name}: {by}."
     if gap == 0:
         return f"The data cannot tell which is better: they scored the same at {comparison.measure()}."
+    are_too_few = (pair.problems or 0) < (pair.fewest_differing or 0)
+    why = "but on too few problems" if are_too_few else "and chance alone can do that"
     return (
         f"The data cannot tell which is better: {best.result.name} came out {format_points(gap)} pts above "
-        f"{other.result.name} at {comparison.measure()}, and chance alone can do that."
+        f"{other.result.name} at {comparison.measure()}, {why}."
     )
 
 

@@ -3,25 +3,37 @@
 from __future__ import annotations
 
 from halo_forge.comparison.board import Leaderboard
-from halo_forge.comparison.gate import Candidate, GateOutcome, Requirement, Rule
+from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Requirement, Rule
 from halo_forge.comparison.types import Comparison
 from halo_forge.errors import pluralise
 from halo_forge.report.comparison_text import format_points
 from halo_forge.report.numbers import format_bound, rounded_up
 
+_WORST_FIRST = (GateOutcome.FAILED, GateOutcome.UNDECIDED, GateOutcome.PASSED)
+
+
+def worst_first(gate: Gate) -> list[Candidate]:
+    """The gate's models, starting with one whose outcome is that of the whole gate."""
+    return sorted(gate.candidates, key=lambda one: _WORST_FIRST.index(one.outcome))
+
 
 def gate_lines(comparison: Comparison | Leaderboard) -> list[tuple[GateOutcome, str]]:
-    """For each model, whether it meets ``--require`` and a sentence that says so; empty without that option."""
+    """For each model, whether it meets ``--require`` and a sentence that says so; empty without that option.
+
+    The worst outcome comes first, so that the output of a gate that failed never starts with "passed".
+    """
     parts = comparison.benchmarks if isinstance(comparison, Leaderboard) else {"": comparison}
-    return [
-        (one.outcome, (f"{name}: " if name else "") + _sentence(part, comparison.baseline, part.gate.rule, one))
+    lines = [
+        (one.outcome, (f"{name}: " if name else "") + gate_sentence(part, comparison.baseline, part.gate.rule, one))
         for name, part in parts.items()
         if part.gate is not None
         for one in part.gate.candidates
     ]
+    return sorted(lines, key=lambda line: _WORST_FIRST.index(line[0]))
 
 
-def _sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: Candidate) -> str:
+def gate_sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: Candidate) -> str:
+    """Whether one model meets the rule, with the numbers, and what would settle an undecided case."""
     claim, opposite = claims(rule, baseline)
     start = {
         GateOutcome.PASSED: f"{candidate.name} is {claim}",

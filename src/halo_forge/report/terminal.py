@@ -150,6 +150,9 @@ def _rates(result: Result, has_own_ks: bool) -> Table:
     if (bad := rates.get("bad_edit_rate")) is not None and (bad.value or not is_agent(result)):
         table.add_row("bad edits", format_percent(bad), format_interval(bad), "answers whose edit can't be applied")
     right = "compiles (there are no tests)" if result.judged_by == "compile" else "is right"
+    if result.problems and all(k > 1 and value is None for k, value in result.pass_at_k.items()):
+        first = mean_pass_at_k([(one.n, one.c) for one in result.problems.values()], 1)  # or there would be no score
+        table.add_row(*_rate("pass@1", 1, first, f"chance that a sample {right}"))
     for k, value in result.pass_at_k.items():
         if value is None and k > 1 and not has_own_ks:
             continue

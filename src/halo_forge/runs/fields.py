@@ -176,7 +176,7 @@ def ks_as_given(value: object) -> tuple[int, ...]:
     except ValueError:
         raise UserError(f"--k {value!r} is not a list of numbers; write for example --k 1,5,10") from None
     if least < 1:
-        raise UserError(f"--k {least}: k counts tries, so it starts at 1")
+        raise UserError(f"--k {least}: k counts samples, so it starts at 1")
     return ks
 
 

@@ -143,6 +143,20 @@ def test_a_gate_states_each_finding_once_above_columns_that_have_values() -> Non
         assert (text.count("+12.2"), text.count("n/a"), text.count("istinguishable")) == (1, 0, 0)
 
 
+def test_a_gate_that_fails_starts_with_the_model_that_failed() -> None:
+    base, worse = discordant(40, 0, 124)
+    results = [result("base", base), result("same", base), result("worse", worse)]
+    comparison = with_gate(build_comparison(results, "base", [1]), Rule(Requirement.NO_WORSE, 3))
+    lines = shown(comparison, 300)
+    assert [line.partition(" is ")[0] for line in lines[:2]] == ["FAILED: worse", "PASSED: same"]
+    assert any(line.startswith("solved by base, never by worse: 40") for line in lines)
+
+
+def test_a_headline_says_that_the_problems_are_too_few() -> None:
+    comparison = build_comparison([result("b", [(20, 2)] * 5), result("a", [(20, 12)] * 5)], "b", [1])
+    assert headline(comparison).endswith("a came out +50.0 pts above b at pass@1, but on too few problems.")
+
+
 def test_a_categorys_difference_is_against_the_baseline_wherever_that_was_named(tmp_path: Path) -> None:
     files = [write_result(tmp_path / f"{name}.json", [(4, c)] * 4) for name, c in (("new", 3), ("old", 1))]
     comparison = compare(files, baseline="old")
