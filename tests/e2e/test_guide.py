@@ -62,7 +62,8 @@ def pages() -> Iterator[object]:
         if quick:
             yield pytest.param(quick, id=page.stem, marks=engine_marks(quick))
         if quick != blocks:
-            yield pytest.param(blocks, id=f"{page.stem}-whole", marks=[pytest.mark.nightly, *engine_marks(blocks)])
+            marks = [pytest.mark.nightly, pytest.mark.timeout(3600), *engine_marks(blocks)]  # one trains a real model
+            yield pytest.param(blocks, id=f"{page.stem}-whole", marks=marks)
 
 
 def engine_marks(blocks: list[Block]) -> list[pytest.MarkDecorator]:
