@@ -181,7 +181,7 @@ def test_with_random_faults_only_an_outage_costs_a_verdict_and_only_until_the_ru
     with serving(rule) as server:
         try:
             session(server.url)
-        except EngineError:
+        except (EngineError, ModelError):  # the latter if an outage comes before the server's first answer
             assert rule.down_for
         rule.is_repaired = True
         session(server.url)
