@@ -326,6 +326,7 @@ class Problem:
             ``repository``. One that was made from a commit also has ``commit``, ``date``, and ``commit_order``, which
             is smaller for the commit's ancestors.
         own_work: the `work` of any other kind of task. Only the released kinds have fields of their own.
+        prompt_seems_code: whether the prompt is plainly the start of the program, although its file does not say so.
     """
 
     id: str
@@ -363,6 +364,25 @@ class Problem:
     instance: Instance | None = None
     metadata: Mapping[str, str | int] = field(default_factory=dict, compare=False)
     own_work: Work | None = None
+    prompt_seems_code: bool = False
+
+    @property
+    def prompt_starts_program(self) -> bool:
+        """Whether the prompt is the start of the program, as its file says or as its text shows."""
+        return self.prompt_is_code or self.prompt_seems_code
+
+    def program_of(self, text: str, form: SampleForm = SampleForm.COMPLETION) -> str:
+        """The whole program for an answer's code. This is the one place that joins the prompt and a completion."""
+        return self.prompt + text if form is SampleForm.COMPLETION else text
+
+    def given_code(self, form: SampleForm) -> str | None:
+        """The start of the program that the problem gives to an answer of this form; ``None`` if there is none."""
+        return self.prompt if self.prompt_starts_program or form is SampleForm.COMPLETION else None
+
+    @property
+    def reference_program(self) -> str | None:
+        """The reference `solution` as a whole, with the code of the prompt if it continues that."""
+        return None if self.solution is None else self.program_of(self.solution, self.solution_form)
 
     @property
     def work(self) -> Work | None:
@@ -417,7 +437,8 @@ class Problem:
         Category, concept, difficulty, the reference solution and submissions are left out, because they affect no
         verdict. `fault` is left out because it contains the file's name, and `texts` because the prompt repeats them.
         `history` is left out because it belongs to one sample and does not make this a different problem.
-        The output limit is left out because Kattis packages had their hashes before that limit was read.
+        The output limit is left out because Kattis packages had their hashes before that limit was read, and
+        `prompt_seems_code` for the same reason.
         """
         comparison = _pick(self.comparison, "match", "tolerance")
         if not self.comparison.case_sensitive:

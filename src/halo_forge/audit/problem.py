@@ -9,7 +9,7 @@ from enum import StrEnum
 
 from pydantic import BaseModel
 
-from halo_forge.answers.extract import extract_program, full_source, labelled_language
+from halo_forge.answers.extract import extract_program, labelled_language
 from halo_forge.audit import trivial
 from halo_forge.audit.mutants import mutants
 from halo_forge.audit.several_answers import why_checker
@@ -211,4 +211,4 @@ def _python_reference(problem: Problem) -> ast.Module | None:
         return None
     sample = Sample(problem.id, 0, problem.solution, problem.solution_form)
     program = extract_program(problem, sample)
-    return trivial.parsed(full_source(problem, sample, program)) if isinstance(program, str) else None
+    return trivial.parsed(problem.program_of(program, sample.form)) if isinstance(program, str) else None

@@ -14,6 +14,7 @@ from functools import partial
 
 from halo_forge.answers.code_blocks import code_block
 from halo_forge.exporting.samples import SelectedSample
+from halo_forge.answers.extract.completions import as_written, up_to_its_end
 from halo_forge.models.base import SamplingSettings
 from halo_forge.raft.episodes import episode_conversations
 from halo_forge.raft.examples import split_thinking
@@ -114,10 +115,11 @@ def _prompt(answer: SelectedSample) -> list[JSONObject]:
 
 def _completion(answer: SelectedSample) -> list[JSONObject]:
     """The model's messages. A program without prose gets a code block, as a chat model would write it."""
-    sample, problem = answer.sample, answer.problem
+    problem = answer.problem
+    sample = as_written(problem, answer.sample)
     thought, text = split_thinking(sample)
     if sample.form is SampleForm.COMPLETION:
-        text = code_block(problem.prompt + text, problem.language.value)
+        text = code_block(problem.program_of(up_to_its_end(problem, text)), problem.language.value)
     elif sample.form is SampleForm.PROGRAM:
         text = code_block(text, problem.language.value)
     return [{"role": "assistant", "content": text, **({"reasoning_content": thought} if thought else {})}]

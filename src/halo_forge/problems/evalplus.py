@@ -152,7 +152,7 @@ def hub_to_problem(record: Record, source: Source) -> Problem:
         if problem.solution is None:
             fault = source.bad("neither results in 'test' nor a reference solution; add one of them", record)
             return replace(problem, fault=str(fault))
-        results = repr(problem.prompt + problem.solution if problem.prompt_is_code else problem.solution)
+        results = repr(problem.program_of(problem.solution) if problem.prompt_is_code else problem.solution)
     inputs, task = loop["inputs"], number_in_mbpp(problem.id)
     setup = (
         "from math import inf, nan",

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 MAX_LISTED_KEYS = 8  # a note lists at most this many ignored keys
 _MIN_SIMILARITY = 0.8  # similarity, from 0 to 1, at which a key counts as a misspelling of a known key
 _MAX_FAULTS = 3  # a caveat quotes the faults of at most this many problems
+_CODE_AFTER_THE_ANSWER = "right_context"  # CrossCodeEval's key
 
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
 _TESTS = r"(unit|py)?tests?|(test)?cases|testcase|assert(s|ions?)?|expected|checker|interactor"
@@ -101,6 +102,9 @@ class Findings:
         """The finding about a key that is not read; ``None`` if the key cannot affect the score."""
         meant, untested = self.similar(key), problem.test_style is TestStyle.COMPILE
         what = f"the {'column' if record.is_text else 'key'} {quote(key)}, which is not read"
+        if key == _CODE_AFTER_THE_ANSWER:
+            what += ": the program ends with the answer, so a right one may not compile"
+            return FileFinding("unread_key", what, "halo-forge does not fill gaps in code")
         if meant is not None and record.data.get(meant) is None:
             if meant in self._form.tests and untested:
                 what += ", and no tests: every answer that compiles passes"

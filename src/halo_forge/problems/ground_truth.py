@@ -18,7 +18,7 @@ from halo_forge.languages import NAMES
 from halo_forge.problems import jsonl
 from halo_forge.problems.datasets.unpack import Unreadable, unpacked
 from halo_forge.project import Project
-from halo_forge.types import Checker, JSONObject, Language, Limits, Match, Problem, TestStyle
+from halo_forge.types import Checker, JSONObject, Language, Limits, Match, Problem, SampleForm, TestStyle
 
 _MARK = {"format": "halo-forge"}
 _FLAGS = ("any_language", "limit_per_test")  # fields of a problem that only the readers of data sets set otherwise
@@ -77,8 +77,9 @@ def _keys(problem: Problem, limits: Limits) -> JSONObject:
     usual = Limits()
     keys: JSONObject = {
         "language": problem.language.value,
-        "prompt": problem.prompt if problem.prompt_is_code else None,
-        **{name: getattr(problem, name) for name in ("prompt_is_code", "tests", "entry_point", "preamble", *_FLAGS)},
+        "prompt": problem.given_code(SampleForm.SOLUTION),
+        "prompt_is_code": problem.prompt_starts_program,
+        **{name: getattr(problem, name) for name in ("tests", "entry_point", "preamble", *_FLAGS)},
         "in_process": problem.in_process,
         "time_limit": None if limits.cpu_s == usual.cpu_s else limits.cpu_s,
         "memory_limit": None if limits.memory_mb == usual.memory_mb else limits.memory_mb,

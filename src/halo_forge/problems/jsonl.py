@@ -28,6 +28,7 @@ from halo_forge.errors import closest, quote
 from halo_forge.languages import NAMES
 from halo_forge.problems.base import Format
 from halo_forge.problems.checker_keys import CheckerKey, read_checker
+from halo_forge.problems.code_prompts import ends_in_empty_function, language_of_code
 from halo_forge.problems.fields import (
     Characters,
     Code,
@@ -149,6 +150,7 @@ def to_problem(record: Record, source: Source) -> Problem:
         preamble=fields.preamble,
         in_process=fields.in_process is True,
         prompt_is_code=fields.prompt_is_code is True,
+        prompt_seems_code=_seems_code(fields, language, record),
         solution=fields.solution,
         limits=LimitOverrides(fields.time_limit, fields.memory_limit, fields.process_limit),
         stop=tuple(fields.stop or ()),
@@ -175,14 +177,26 @@ def _language(fields: ProblemRecord, record: Record, source: Source) -> Language
         if not named:
             raise source.bad("the extensions of 'project.editable' show no language; add 'language'", record)
         return named[0]
+    if fields.language is None and (fields.tests is not None or fields.repo_function is not None):
+        return Language.PYTHON
     if fields.language is None:
-        return Language.CPP if fields.tests is None and fields.repo_function is None else Language.PYTHON
+        return language_of_code(fields.prompt, record.data) or Language.CPP
     language = NAMES.get(fields.language.strip().lower())
     if language is None:
         meant = closest(fields.language, NAMES)
         advice = "use" if meant is None else f"did you mean {quote(meant)}? Use"
         raise source.bad(f"unknown language {quote(fields.language)}; {advice} one of: {', '.join(Language)}", record)
     return language
+
+
+def _seems_code(fields: ProblemRecord, language: Language, record: Record) -> bool:
+    """Whether the prompt is the start of the program, if the record does not say."""
+    if any(key is not None for key in (fields.prompt_is_code, fields.project, fields.repo_function, fields.repo_commit)):
+        return False
+    has_tests = any(getattr(fields, key) is not None for key in TEST_KEYS)
+    if not has_tests and language_of_code(fields.prompt, record.data) is language:
+        return True
+    return ends_in_empty_function(fields.prompt, language, fields.entry_point)
 
 
 def _contradiction(fields: ProblemRecord, language: Language) -> str | None:

@@ -14,9 +14,7 @@ _HEADER = "diff --git "
 def stored_work(problem: Problem) -> StoredWork:
     """What a run stores of a problem's tests and reference. The reference has the form of an agent's answer."""
     if (work := problem.work) is None:
-        is_completion = problem.solution is not None and problem.solution_form is SampleForm.COMPLETION
-        program = f"{problem.prompt}{problem.solution}" if is_completion else problem.solution
-        return StoredWork(program, tests=problem.tests)
+        return StoredWork(problem.reference_program, tests=problem.tests)
     stored = work.stored()
     if stored.reference_files is None:
         return replace(stored, reference_files=tuple(changed_files(stored.reference or "")))

@@ -13,12 +13,15 @@ from typing import Any
 
 from halo_forge._util.files import Record, Source
 from halo_forge.errors import UserError, quote
+from halo_forge.languages import NAMES, Language
 from halo_forge.problems import bigcodebench, evalplus, humaneval, jsonl, livecodebench, mbpp, multipl_e, swe_bench
 from halo_forge.problems.base import Format, read_problem
+from halo_forge.problems.code_prompts import code_in_message
 from halo_forge.problems.datasets import convert
 from halo_forge.problems.datasets.encodings import seems_tests
 from halo_forge.problems.datasets.shapes import SHAPES, USUAL, Shape, first, is_for_a_trainer, shape_of
 from halo_forge.problems.datasets.unpack import is_source, plain
+from halo_forge.problems.fields import is_prose
 from halo_forge.problems.findings import Findings, is_like_tests
 from halo_forge.types import JSONObject, Limits, Problem, TestStyle
 
@@ -90,6 +93,7 @@ FORMATS: dict[str, Format] = {
     "humaneval": humaneval.FORMAT,
     "halo-forge": FORMAT,
 }
+_WITH_PROSE_PROMPTS = (mbpp.FORMAT, evalplus.MBPP_FORMAT)
 
 
 def known_format(row: JSONObject) -> Format:
@@ -116,6 +120,8 @@ def read_row(row: Mapping[str, Any], defaults: Mapping[str, Any] | None = None, 
     data, settings = plain(row), dict(defaults or {})
     form = known_format(data)
     is_benchmark = form is not FORMAT and (not _has_own_tests(data) or "stop_tokens" in data)
+    if is_benchmark or _has_own_tests(data):
+        data = _with_original_prompt(data, form, settings)
     if is_benchmark and (isinstance(data.get("prompt"), str) or "prompt" not in form.keys or form is mbpp.FORMAT):
         problem = read_problem(Record(number, data, "problem"), form, _SOURCE)
         return _with_limits(problem, form.limits, settings)
@@ -131,6 +137,36 @@ def read_row(row: Mapping[str, Any], defaults: Mapping[str, Any] | None = None, 
     if problem.test_style is TestStyle.COMPILE:
         _refuse_unread_tests(record)
     return problem
+
+
+def _with_original_prompt(row: JSONObject, form: Format, defaults: JSONObject) -> JSONObject:
+    """The row with the prompt that its data set had, as far as that shows in the prompt that a trainer passes.
+
+    People put a code prompt into an instruction or a chat message. The tests still need its imports and helpers.
+    """
+    prompt = row.get("prompt")
+    request = _last_request(prompt) if isinstance(prompt, list) else prompt
+    if not isinstance(request, str) or not request.strip():
+        return row
+    if form in _WITH_PROSE_PROMPTS:
+        return row | {"prompt": request}
+    if request is prompt and (form is FORMAT or not is_prose(request)):
+        return row
+    given = defaults | row
+    language = NAMES.get(str(given.get("language") or Language.PYTHON).lower())
+    code = None if language is None else code_in_message(request, language, given.get("entry_point"))
+    return row if code is None else row | {"prompt": code}
+
+
+def _last_request(messages: list[Any]) -> str | None:
+    """The text of the last message of the user; ``None`` if there is none."""
+    for message in reversed(messages):
+        match message:
+            case {"role": "user", "content": str(text)}:
+                return text
+            case {"role": "user", "content": list(parts)}:
+                return "\n".join(str(part.get("text") or "") for part in parts if isinstance(part, dict))
+    return None
 
 
 def _with_limits(problem: Problem, of_benchmark: Limits, settings: JSONObject) -> Problem:

@@ -30,6 +30,7 @@ def to_wire(problem: Problem) -> JSONObject:
     instance = fields.pop("instance")
     del fields["own_work"]
     del fields["metadata"]  # no verdict depends on it
+    fields["prompt_is_code"] |= fields.pop("prompt_seems_code")  # a judge treats them alike
     if not problem.is_tree:
         return {"problem": fields | {"project": None}}
     fields["project"] |= {"tree": {}, "instance": instance}

@@ -18,7 +18,7 @@ _STOP = ("\nclass", "\ndef", "\n#", "\nif", "\nprint")
 def _program(problem: Problem, sample: Sample) -> str:
     """The prompt followed by the model's text. A chat answer is cut at the fence that closes the prefilled block."""
     text = sample.text if sample.form is SampleForm.COMPLETION else sample.text.partition("```")[0]
-    return problem.prompt + text
+    return problem.program_of(text)
 
 
 PROTOCOL = HarnessProtocol(

@@ -17,6 +17,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from halo_forge.answers.extract.completions import as_written, up_to_its_end
 from halo_forge.answers.extract import as_answered, extract_code
 from halo_forge.errors import JudgeError
 from halo_forge.raft.enums import Keep
@@ -66,9 +67,10 @@ def normalised_program(problem: Problem, sample: Sample) -> str | None:
         from halo_forge.tasks.registry import kind_of  # needs Linux, unlike reports of a run
 
         return kind_of(problem).normalised(problem, sample, lambda code: _normalised(code, problem.language))
+    sample = as_written(problem, sample)
     problem = as_answered(problem, sample)
     if sample.form is SampleForm.COMPLETION:
-        code: str | None = problem.prompt + sample.text
+        code: str | None = problem.program_of(up_to_its_end(problem, sample.text))
     else:
         code = extract_code(sample.text, problem.language.value, problem.entry_point)
     return None if code is None else _normalised(code, problem.language)

@@ -21,7 +21,7 @@ from halo_forge.store import RunStore
 from halo_forge.store.identity import differences
 from halo_forge.types import JSONObject, Limits, Problem
 
-FORMAT = 4  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier`
+FORMAT = 5  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier`
 _VERSION = re.compile(r"(\S+ )?v?\d\S*")
 # Runs with Ollama's models from other registries were stored as those of an unknown server.
 _MAY_BE_OLLAMA = ("server: Ollama", "server: unknown")

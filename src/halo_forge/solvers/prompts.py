@@ -129,8 +129,8 @@ def _shots(problem: Problem, settings: SamplingSettings) -> tuple[Problem, ...]:
 
 def _solution(shot: Problem) -> str:
     """The complete solution of a few-shot example, including the code in its prompt."""
-    assert shot.solution is not None
-    return shot.prompt + shot.solution if shot.solution_form is SampleForm.COMPLETION else shot.solution
+    assert shot.reference_program is not None
+    return shot.reference_program
 
 
 def _fenced_solution(shot: Problem) -> str:

@@ -13,7 +13,7 @@ import signal
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 
-from halo_forge.answers.extract import Refusal, extract_program, full_source
+from halo_forge.answers.extract import Refusal, extract_program
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import RESULT_FD, Command, ResourceLimits
@@ -126,7 +126,7 @@ class CompiledVerifier:
             toolchain = toolchain.for_tests()
             program = toolchain.spec.tests.join(Parts.of(problem, sample, code, marker))
         else:
-            source = toolchain.spec.complete(full_source(problem, sample, code))
+            source = toolchain.spec.complete(problem.program_of(code, sample.form))
             program = Program(source, toolchain.spec.names_for(source))
             stdin = problem.cases[0].stdin if problem.cases and toolchain.spec.run and not is_interactive else None
         spec = toolchain.spec
@@ -148,7 +148,7 @@ class CompiledVerifier:
             passed = int(outcome is Outcome.ACCEPTED)
             errors = "A hidden test fails."
             if problem.wants_errors and outcome is Outcome.RUNTIME_ERROR:
-                errors += f"\n{safe_errors.crash(execution, problem.prompt + sample.text)}"
+                errors += f"\n{safe_errors.crash(execution, problem.program_of(sample.text))}"
             return verdict.build(
                 outcome, compiled=True, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=1, errors=errors
             )
@@ -178,7 +178,7 @@ class CompiledVerifier:
         This is checked only for tests that close the prompt's function, by compiling them with a stub as its body.
         """
         stub = toolchain.spec.tests.stub
-        if stub is None or not (problem.prompt_is_code and str(problem.tests).lstrip().startswith("}")):
+        if stub is None or not (problem.prompt_starts_program and str(problem.tests).lstrip().startswith("}")):
             return ""
         if problem.hash not in self._test_errors:
             sample = Sample(problem.id, 0, stub, SampleForm.COMPLETION)

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from halo_forge.answers.extract import Refusal, extract_program, full_source
+from halo_forge.answers.extract import Refusal, extract_program
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_FD, Command, ResourceLimits
 from halo_forge.types import Execution, JSONObject, Language, Outcome, Problem, Sample, Verdict
@@ -52,7 +52,7 @@ class CustomVerifier:
         if isinstance(code, Refusal):
             return verdict.build(code.outcome, compiled=False, detail=code.detail)
         limits = self._limits(problem)
-        source = full_source(problem, sample, code)
+        source = problem.program_of(code, sample.form)
         execution = self.context.run(_command(problem, sample, source, limits, self.context.interpreter, *self.tools()))
         outcome, detail = _outcome(execution, limits)
         report = _report(execution)
@@ -66,7 +66,7 @@ class CustomVerifier:
             raise JudgeError(f"the command accepts an answer that passes {passed} of {total} tests")
         compiled = outcome not in (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.BAD_EDIT)
         # The command's output mixes text from the answer with text from the hidden tests, so it can't be shown.
-        errors = safe_errors.own_exception(detail, problem.prompt + sample.text) if problem.wants_errors else None
+        errors = safe_errors.own_exception(detail, problem.program_of(sample.text)) if problem.wants_errors else None
         return verdict.build(
             outcome, compiled=compiled, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=total, errors=errors
         )

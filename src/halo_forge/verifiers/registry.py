@@ -17,6 +17,7 @@ from importlib.metadata import EntryPoint, entry_points
 
 from halo_forge import former
 from halo_forge.answers.extract import as_answered
+from halo_forge.answers.extract.completions import as_written
 from halo_forge.errors import HaloForgeError, JudgeError, ToolchainError
 from halo_forge.store.lines import JudgedSample, Times, decode_judged, encode_judged
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
@@ -60,6 +61,7 @@ class AutoVerifier:
         return versions
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        sample = as_written(problem, sample)
         if (answered := as_answered(problem, sample)) is not problem:
             self._prepare_for_answer(answered.language)
             problem = answered

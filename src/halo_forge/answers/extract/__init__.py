@@ -7,7 +7,8 @@ blank lines, and the indentation or quote marks of the fence.
 
 `turn` removes the text around the actual answer: reasoning before it, and special tokens with the text after them.
 `blocks` finds the code, and `choice` decides which block is the program. The patterns of all languages are in `syntax`.
-A program in a different language is the last resort, because it is what the model answered.
+A program in a different language is the last resort, because it is what the model answered. `completions` finds where
+the continuation of a prompt ends.
 
 Limits. This is not a parser: it uses line patterns, and a scanner that knows comments and strings. It can mistake
 unfenced prose for code, or the reverse; in doubt, text is kept. Comments alone do not count as code, nor does unfenced
@@ -28,6 +29,7 @@ from dataclasses import dataclass, replace
 
 from halo_forge.answers.extract.blocks import labels, parse_blocks, strip_blank_lines, unfenced_blocks, unwrap
 from halo_forge.answers.extract.choice import Wanted, choose
+from halo_forge.answers.extract.completions import as_written, up_to_its_end
 from halo_forge.answers.extract.turn import strip_reasoning as strip_reasoning
 from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.languages import Language
@@ -99,7 +101,7 @@ class Refusal:
 
 
 def extract_program(problem: Problem, sample: Sample) -> str | Refusal:
-    """The program in a sample: the code in an answer, or a completion's text, to be appended to the prompt."""
+    """The program in a sample: the code in an answer, or the part of a completion that follows the prompt."""
     length = len(sample.text)
     if length > MAX_CHARACTERS:
         detail = f"the source has {length} characters; more than {MAX_CHARACTERS} are not looked at"
@@ -107,7 +109,7 @@ def extract_program(problem: Problem, sample: Sample) -> str | Refusal:
     if sample.form is SampleForm.PROGRAM:
         return sample.text if sample.text.strip() else Refusal(Outcome.NO_CODE, "no code in the answer")
     if sample.form is SampleForm.COMPLETION:
-        return without_special_tokens(sample.text, problem.language)
+        return up_to_its_end(problem, without_special_tokens(sample.text, problem.language))
     has_input = problem.interactor is not None or any(case.stdin.strip() for case in problem.cases)
     arguments = (sample.text, Wanted(problem.language, problem.entry_point, problem.tests, has_input))
     if getattr(_last_extraction, "arguments", None) != arguments:
@@ -116,11 +118,6 @@ def extract_program(problem: Problem, sample: Sample) -> str | Refusal:
     if code is None:
         return Refusal(Outcome.NO_CODE, THINKING_CUT if is_only_reasoning(sample.text) else "no code in the answer")
     return code
-
-
-def full_source(problem: Problem, sample: Sample, program: str) -> str:
-    """The complete source: prompt and completion, or the `program` alone if the sample is not a completion."""
-    return problem.prompt + program if sample.form is SampleForm.COMPLETION else program
 
 
 def program_digest(problem: Problem, sample: Sample) -> str | None:
@@ -135,6 +132,7 @@ def program_digest(problem: Problem, sample: Sample) -> str | None:
     if problem.is_tree:  # the edits of earlier tries count too
         answers = (problem.id, sample.form, *(turn.answer for turn in problem.history), sample.text, *left_out)
         return hashlib.sha256(ascii(answers).encode()).hexdigest()[:32]
+    sample = as_written(problem, sample)
     answered = as_answered(problem, sample)
     program = extract_program(answered, sample)
     if isinstance(program, Refusal):

@@ -82,11 +82,16 @@ class Parts:
         prompt is code and mentions the entry point.
         """
         is_completion = sample.form is SampleForm.COMPLETION
-        prompt = problem.prompt if problem.prompt_is_code or is_completion else ""
+        prompt = problem.given_code(sample.form) or ""
         if not is_completion and problem.entry_point is not None:
             name = re.compile(rf"\b{re.escape(problem.entry_point)}\b")
             is_completion = name.search(prompt) is not None and name.search(code) is None
         return cls(prompt, code, is_completion, problem.tests or "", problem.entry_point, marker)
+
+    @property
+    def continued(self) -> str:
+        """`Problem.program_of` the answer, for a language that may have changed the prompt or the answer first."""
+        return self.prompt + self.answer
 
     def secret_name(self, name: str) -> str:
         """`name` with a suffix that the answer can't guess, for code that the answer must not call.
@@ -99,7 +104,7 @@ class Parts:
         """Turn prompt and completion into a complete answer if the prompt leaves no brace open."""
         if not self.is_completion or lexer.depth(self.prompt) > 0:
             return self
-        return replace(self, prompt="", answer=self.prompt + self.answer, is_completion=False)
+        return replace(self, prompt="", answer=self.continued, is_completion=False)
 
     def complete_function(self, lexer: Lexer) -> tuple[str, str]:
         """Join a prompt, which has to end inside a function, and its completion.
@@ -108,7 +113,7 @@ class Parts:
             The text up to the end of the function, and the ends of the enclosing blocks (a class, a namespace). The
             declarations that follow in each block are included if they are needed.
         """
-        text = self.prompt + self.answer
+        text = self.continued
         blocks = _enclosing_blocks(self.prompt, lexer)
         outer_blocks = len(blocks) - 1
         closed_by_tests, tests = split_tests(self.tests)

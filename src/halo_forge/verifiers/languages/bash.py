@@ -27,7 +27,7 @@ def _complete_function(parts: Parts, *, closed_by_tests: bool) -> str:
     """Prompt and answer up to the end of the function, followed by the later functions that it calls."""
     body, brace, rest = parts.answer.partition("\n}")
     if not parts.prompt.rstrip().endswith("{") or not (brace or closed_by_tests):
-        return parts.prompt + parts.answer
+        return parts.continued
     helpers = dict(reversed(list(_functions(rest))))
     function = f"{parts.prompt}{body}\n}}\n"
     called = _NAME.findall(function)

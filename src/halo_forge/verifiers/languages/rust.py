@@ -81,7 +81,7 @@ def _with_main(tests: str) -> str:
 
 
 def _answer(parts: Parts) -> str:
-    prompt = _without_unused_crates(parts.prompt, parts.prompt + parts.answer, parts.prompt)
+    prompt = _without_unused_crates(parts.prompt, parts.continued, parts.prompt)
     if parts.is_completion:
         return RUST.remove_function("".join(replace(parts, prompt=prompt).complete_function(RUST)), _MAIN)
     answer = _without_unused_crates(parts.answer, parts.answer, parts.prompt)

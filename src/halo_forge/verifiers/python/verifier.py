@@ -19,7 +19,7 @@ from importlib.metadata import PackageNotFoundError, version
 from types import MappingProxyType
 
 from halo_forge._util.lru import LruCache
-from halo_forge.answers.extract import Refusal, extract_program, full_source
+from halo_forge.answers.extract import Refusal, extract_program
 from halo_forge.errors import JudgeError, ToolchainError, last_line, pip_install
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, ResourceLimits, Zygote
@@ -103,7 +103,7 @@ class PythonVerifier:
         if isinstance(code, Refusal):
             return verdict.build(code.outcome, compiled=False, detail=code.detail)
         if problem.test_style not in _SUITES:
-            return self._judge_program(problem, full_source(problem, sample, code), verdict)
+            return self._judge_program(problem(problem, sample, code), verdict)
         judge = self._judge_test_by_test if problem.limit_per_test else self._judge_suite
         return judge(problem, sample.form, code, verdict)
 
@@ -165,7 +165,7 @@ class PythonVerifier:
         if not problem.in_process:
             return verdict.detail
         # Parse it again alone, because in one process an answer can forge the report.
-        source = problem.prompt + code if form is SampleForm.COMPLETION else code
+        source = problem.program_of(code, form)
         return self._judge_program(replace(problem, tests=None, cases=()), source, builder).errors
 
     def _passes_in_process(self, problem: Problem, form: SampleForm, code: str, builder: VerdictBuilder) -> bool:
@@ -175,7 +175,7 @@ class PythonVerifier:
             return False
 
     def _run_suite(self, problem: Problem, form: SampleForm, code: str) -> tuple[Execution, JSONObject, ResourceLimits]:
-        prompt = problem.prompt if problem.prompt_is_code or form is SampleForm.COMPLETION else None
+        prompt = problem.given_code(form)
         parts = (problem.tests, prompt, problem.entry_point, problem.preamble)
         framework = problem.framework
         if framework is Framework.ASSERTS:

@@ -1,0 +1,162 @@
+"""Reads a completion: finds where it ends, and recognises a whole answer that was stored or generated as one.
+
+A base model does not stop after its function. It closes a code fence, explains, shows examples, or starts the next
+exercise, and no list of stop sequences covers all of that. So a Python completion ends with its function. Of what
+follows, only the definitions that the function or the tests need are kept. `halo_forge.verifiers.joining` does the same
+for the other languages.
+
+Limits: like the rest of the package, this uses patterns and no parser.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from dataclasses import replace
+from itertools import islice
+
+from halo_forge import thinking
+from halo_forge.answers.extract.code import Code
+from halo_forge.answers.extract.literals import open_literal, without_literals
+from halo_forge.languages import Language, Syntax
+from halo_forge.types import Problem, Sample, SampleForm
+
+_FENCE = "```"
+_FENCE_LINE = re.compile(r"^[ \t]*```", re.MULTILINE)
+_MAX_FENCES = 20  # in strings and comments, before the one that ends the code
+_MAX_CHARACTERS = 1024 * 1024  # of a completion that is analysed; a longer one is judged as it is
+_MAX_STATEMENTS = 500  # after the function, among which its helpers are looked for
+# "Here is the function:", "Sure! ...", "### Solution", but not "String text = ...;"
+_SENTENCE = re.compile(r"\s{0,2}(?:#+ |\*\*)?[A-Z][^\n=;{}]*+\n")
+# A bracket, a line that is continued, or the start of a line with code that is not indented.
+_STRUCTURE = re.compile(r"(?P<open>[(\[{])|(?P<close>[)\]}])|\\\r?\n|\n(?P<unindented>)(?=[^\s)\]}])")
+_IMPORT = re.compile(r"\s*(?:from[ \t]+[\w.]+[ \t]+)?import[ \t]")
+# Statements that the function may need without naming anything that they define.
+_SET_UP = re.compile(r"\s*(?:from[ \t]+[\w.]+[ \t]+import[ \t]+\*|(?:sys\.)?setrecursionlimit\()")
+_NO_DEFINITION = r"(?:if|else|for|while|match|switch|return)\b"
+
+
+def up_to_its_end(problem: Problem, completion: str) -> str:
+    """The part of a completion that belongs to the program."""
+    if len(completion) > _MAX_CHARACTERS:
+        return completion
+    code = completion[: _closing_fence(problem, completion)]
+    end = _function_end(problem, code)
+    return code if end is None else code[:end] + _needed_statements(problem, code[:end], code[end:])
+
+
+def has_ended(problem: Problem, completion: str) -> bool:
+    """Whether a completion goes on after its end, so that a higher token limit would not change its program."""
+    return up_to_its_end(problem, completion) != completion
+
+
+def _closing_fence(problem: Problem, completion: str) -> int | None:
+    """The position of the first code fence that is not in a string or a comment; ``None`` if there is none."""
+    if _FENCE not in completion:
+        return None
+    program, start = problem.program_of(completion), len(problem.prompt)
+    if problem.language is Language.PYTHON:  # it has no use for a backtick, so the fence may be anywhere in a line
+        found = without_literals(program, problem.language).find(_FENCE, start)
+        return None if found < 0 else found - start
+    for fence in islice(_FENCE_LINE.finditer(completion), _MAX_FENCES):
+        if open_literal(program, 0, start + fence.start(), problem.language) is None:
+            return fence.start()
+    return None
+
+
+def _function_end(problem: Problem, completion: str) -> int | None:
+    """Where the first statement after the prompt's Python function starts; ``None`` if the rest has to stay.
+
+    Without tests that call the function, the statements after it are the main program. A completion that does not
+    start with an indented line has no body: it defines the function again, or has lost its indentation.
+    """
+    if problem.language is not Language.PYTHON or problem.tests is None:
+        return None
+    start, depth = len(problem.prompt), 0
+    masked = without_literals(problem.program_of(completion), problem.language)
+    for found in _STRUCTURE.finditer(masked):
+        if found.lastgroup == "open":
+            depth += 1
+        elif found.lastgroup == "close":
+            depth -= 1
+        elif found.lastgroup == "unindented" and depth == 0 and found.end() >= start:
+            return found.end() - start if masked[start : found.end()].strip() else None
+    return None
+
+
+def _needed_statements(problem: Problem, body: str, rest: str) -> str:
+    """The statements of `rest` that the prompt's function or the tests need, in their order."""
+    statements = Code(rest, problem.language).parts()[:_MAX_STATEMENTS]
+    providers: dict[str, list[int]] = defaultdict(list)
+    variables = {name for statement in statements for name in statement.variables}
+    for position, statement in enumerate(statements):
+        for name in _provided_names(statement, variables, problem.entry_point):
+            providers[name].append(position)
+
+    kept = {position for position, statement in enumerate(statements) if _SET_UP.match(statement.masked)}
+    users = [Code(problem.program_of(body), problem.language), Code(str(problem.tests), problem.language)]
+    users += [statements[position] for position in kept]
+    while users:
+        for name in users.pop().undefined:
+            new = set(providers.pop(name, ())) - kept
+            kept |= new
+            users += [statements[position] for position in new]
+    return "".join(statements[position].text for position in sorted(kept))
+
+
+def _provided_names(statement: Code, variables: set[str], entry_point: str | None) -> set[str]:
+    """The names that a statement defines, or whose values it may change, such as ``memo`` in ``memo[0] = 1``."""
+    if _IMPORT.match(statement.masked):
+        return statement.words
+    if statement.name is not None:
+        return statement.defined
+    if entry_point is not None and f"{entry_point}(" in statement.masked:  # an example of its use
+        return set()
+    if statement.masked.lstrip().startswith(("assert", "print")):
+        return set()
+    return statement.variables | (statement.words & variables)
+
+
+def is_chat_answer(text: str) -> bool:
+    """Whether a text starts as a chat model's answer does: with thinking, or with a code block and maybe prose."""
+    if thinking.thinks(text) or f"\n{thinking.THINK.end}" in text:
+        return True
+    fence = _FENCE_LINE.search(text)
+    if fence is None:
+        return False
+    before, after = text[: fence.start()], text[fence.end() :]
+    if not before.strip():
+        return bool(after.strip())
+    return _SENTENCE.match(before) is not None and (after[:1].isalpha() or _FENCE in after)
+
+
+def as_written(problem: Problem, sample: Sample) -> Sample:
+    """The sample as a solution, if it is a whole answer that only has the form of a completion.
+
+    human-eval knows only the key ``completion``, so people store the answers of chat models there. MultiPL-E's scripts
+    for chat models store whole programs, cut before the brace with which the tests start.
+    """
+    if sample.form is not SampleForm.COMPLETION or len(sample.text) > _MAX_CHARACTERS:
+        return sample
+    if is_chat_answer(sample.text):
+        return replace(sample, form=SampleForm.SOLUTION)
+    if problem.language.about.syntax is Syntax.PYTHON or not problem.prompt.rstrip().endswith("{"):
+        return sample
+    if problem.entry_point is None or problem.entry_point not in sample.text:
+        return sample
+    masked = without_literals(sample.text, problem.language)
+    if not _starts_function_again(masked, problem.entry_point):
+        return sample
+    unclosed = masked.count("{") - masked.count("}") if str(problem.tests).lstrip().startswith("}") else 0
+    return replace(sample, text=sample.text + "\n}" * unclosed, form=SampleForm.SOLUTION)
+
+
+def _starts_function_again(masked: str, name: str) -> bool:
+    """Whether code defines the function `name`, as in ``long name(int n) {``, before it has closed any open block."""
+    head = rf"^[ \t]*+(?!{_NO_DEFINITION})[^\n(]{{0,200}}\b{re.escape(name)}\b(?:[ \t]*=[ \t]*(?:function)?)?"
+    found = re.search(rf"{head}[ \t]*(?:<[^\n(]*>)?\([^;{{}}]{{0,1000}}\)[^;{{}}\n]{{0,200}}\s{{0,9}}\{{", masked, re.M)
+    if found is None:
+        return False
+    before = masked[: found.start()]
+    is_at_top = found[0][0] not in " \t" or re.search(r"\bclass\b", before) is not None or not before.strip()
+    return is_at_top and before.count("{") >= before.count("}")

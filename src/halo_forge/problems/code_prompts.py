@@ -1,0 +1,85 @@
+"""Recognises a prompt that is plainly code, and its language, where the problem's file says neither.
+
+In doubt, a prompt is a request in prose.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+import warnings
+from pathlib import PurePosixPath
+
+from halo_forge.languages import ENDINGS, Language
+from halo_forge.problems.fields import is_prose
+from halo_forge.types import JSONObject
+
+_MAX_CHARACTERS = 200_000  # of a prompt that is parsed
+_FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
+# A line that only Python has: "def f(", "class A(B):", "from a import b", "import numpy as np"
+_PYTHON_LINE = re.compile(
+    r"^(?:(?:async )?def \w+\(|class \w+(?:\(.*\))?:\s*$|from [\w.]+ import |import [\w.]+(?: as \w+|, .*)?\s*$)",
+    re.MULTILINE,
+)
+_NAMES_CPP = re.compile(r"#\s*include|\bc\+\+|\bcpp\b", re.IGNORECASE)  # as in "translate this to C++"
+_FENCED = re.compile(r"^```[^\n]*\n(.*?)^```", re.MULTILINE | re.DOTALL)
+
+
+def language_of_code(prompt: str, row: JSONObject) -> Language | None:
+    """The language of a prompt that is source code; ``None`` if it is prose, or does not show its language."""
+    if is_prose(prompt):
+        return None
+    match row:
+        case {"metadata": {"file": str(path)}}:  # CrossCodeEval names the file that the prompt is the start of
+            return ENDINGS.get(PurePosixPath(path).suffix.removeprefix("."))
+    return Language.PYTHON if _PYTHON_LINE.search(prompt) and not _NAMES_CPP.search(prompt) else None
+
+
+def ends_in_empty_function(prompt: str, language: Language, entry_point: str | None) -> bool:
+    """Whether a prompt is code whose last function has no body yet.
+
+    A finished function does not count. Its prompt asks for something else, such as a fix, and an answer must not pass
+    with the prompt's version.
+    """
+    if is_prose(prompt):
+        return False
+    if language is not Language.PYTHON:
+        return prompt.rstrip().endswith("{")
+    function = _last_function(prompt)
+    return function is not None and entry_point in (None, function.name) and all(map(_is_placeholder, function.body))
+
+
+def _is_placeholder(statement: ast.stmt) -> bool:
+    """Whether a statement does nothing: ``pass``, ``...`` or a docstring."""
+    return isinstance(statement, ast.Pass) or (
+        isinstance(statement, ast.Expr) and isinstance(statement.value, ast.Constant)
+    )
+
+
+def _last_function(prompt: str) -> ast.FunctionDef | ast.AsyncFunctionDef | None:
+    """The function or method with which a Python prompt ends; ``None`` if it ends otherwise, or is not Python."""
+    if len(prompt) > _MAX_CHARACTERS or "def " not in prompt:
+        return None
+    for end in ("", "\n    pass\n", "\n        pass\n"):
+        try:
+            with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
+                statements = ast.parse(prompt + end).body
+        except (SyntaxError, ValueError, RecursionError, MemoryError):
+            continue
+        last = statements[-1] if statements else None
+        if isinstance(last, ast.ClassDef):
+            last = last.body[-1]
+        return last if isinstance(last, _FUNCTIONS) else None
+    return None
+
+
+def code_in_message(message: str, language: Language, entry_point: str | None) -> str | None:
+    """The code that a chat message asks to complete: a code block of it, or all of it; ``None`` if it has none.
+
+    It may also follow a few lines of instructions without a fence.
+    """
+    message = message[:_MAX_CHARACTERS]
+    candidates = [*reversed(_FENCED.findall(message)), message]
+    if language is Language.PYTHON and (first_line := _PYTHON_LINE.search(message)):
+        candidates.append(message[first_line.start() :])
+    return next((code for code in candidates if ends_in_empty_function(code, language, entry_point)), None)
