@@ -1,10 +1,17 @@
-"""The version of halo-forge, and the revision of its judge."""
+"""The version of halo-forge, and the revisions of its judge and its prompts."""
 
 __version__ = "1.0.0"
 
 JUDGE_REVISION = 4
 """Is stored with each verdict. Raise it by one in every change that can give the same answer another verdict, and then
 run ``python -m tools.revision``. CONTRIBUTING.md has the rule."""
+
+PROMPT_REVISION = 2
+"""Is stored with each run. Raise it by one in every change that gives a model other prompts by default, and keep the
+prompts of the earlier revisions, with which stored runs resume."""
+
+FIRST_PROMPT_REVISION = 1
+"""The prompts of version 1.0 and all versions before it, which stored no revision."""
 
 UNRECORDED_REVISION = 0
 """Stands for all releases that stored no revision. Their judges differ from today's, and from each other."""

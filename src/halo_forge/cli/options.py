@@ -232,6 +232,10 @@ class SamplingOptions(Options):
         str | None, Option(metavar="TEXT", help="The system message of a chat.", show_default="the model's own")
     ] = None
     prompt_style: Style = PromptStyle.AUTO
+    prompt_revision: Annotated[
+        int | None,
+        Option(metavar="N", help="1 gives the prompts of version 1.0.", show_default="the newest, or a stored run's"),
+    ] = None
     stop: Annotated[
         list[str] | None, Option(metavar="TEXT", help="A stop sequence for completions, never for chat; repeatable.")
     ] = None

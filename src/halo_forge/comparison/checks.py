@@ -14,7 +14,7 @@ from typing import Any
 from halo_forge.errors import quote_path
 from halo_forge.result import Result
 from halo_forge.results.caveats import VISIBLE_TESTS
-from halo_forge.results.revisions import judges_in_words, revisions_of
+from halo_forge.results.revisions import judges_in_words, prompt_revision_of, revisions_of
 from halo_forge.results.tries import AfterTries
 from halo_forge.sandbox.base import Tier, comparable_tier
 
@@ -59,6 +59,8 @@ def remarks(results: Sequence[Result]) -> list[str]:
     return [
         *_unfinished(results),
         *_protocols(results),
+        *_prompt_revisions(results),
+        *_prompts_in_effect(results),
         *_tries(results),
         *_agents(results),
         *(line for result in results for line in _unchecked(result, _decisive(results))),
@@ -76,6 +78,8 @@ def setting_differences(results: Sequence[Result]) -> list[str]:
         *_settings(results, _decisive(results) | _free_settings(results) | ENGINE),
         *_packages(results),
         *_revisions(results),
+        *_prompt_revisions(results),
+        *_prompts_in_effect(results),
     ]
 
 
@@ -171,6 +175,30 @@ def _protocols(results: Sequence[Result]) -> Iterator[str]:
         yield _values_by_file("WARNING: measured with different protocols (prompt, program, limits)", names)
 
 
+def _prompt_revisions(results: Sequence[Result]) -> Iterator[str]:
+    """Yield a warning if halo-forge prompted the models in different ways, which can move a score by many points."""
+    prompted = [result for result in results if prompt_revision_of(result.run) is not None]
+    revisions = {result.path: prompt_revision_of(result.run) for result in prompted}
+    # Agents and protocols have prompts of their own. For them, revisions differ only in the default for thinking.
+    has_own_prompts = all(result.agent is not None or result.setting("protocol") for result in prompted)
+    has_switch = any(result.setting("model", "thinking") is not None for result in prompted)
+    if len(set(revisions.values())) > 1 and (has_switch or not has_own_prompts):
+        found = _values_by_file("WARNING: measured with different revisions of the prompts", revisions)
+        yield f"{found}; a difference may come from the prompts, so measure all with the same --prompt-revision"
+
+
+def _prompts_in_effect(results: Sequence[Result]) -> Iterator[str]:
+    """Yield a note if only some models got chat prompts or thought, whether an option or a default decided that."""
+    styles = {result.path: style for result in results if (style := result.setting("model", "prompt_style"))}
+    if len(set(styles.values())) > 1:
+        yield _values_by_file("prompts", styles)
+    switches = {result.path: result.setting("model", "thinking") for result in results}
+    thinking = {path: "on" if is_on else "off" for path, is_on in switches.items() if is_on is not None}
+    if len(set(thinking.values())) > 1:
+        found = _values_by_file("WARNING: measured with and without thinking", thinking)
+        yield f"{found}; to leave that out of the difference, give --thinking"
+
+
 def _agents(results: Sequence[Result]) -> Iterator[str]:
     """Yield a warning if only some of the models worked as agents."""
     ways = {one.path: "single answers" if one.agent is None else "an agent" for one in results if "sampling" in one.run}
@@ -244,7 +272,7 @@ def _free_settings(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
         for group in (("sampling",), _AGENT, ("tools",), ("packages",))
         for result in results
         for name in _object(result.setting(*group))
-        if (*group, name) not in (*DECISIVE, _AGENT) and name != "seed"
+        if (*group, name) not in (*DECISIVE, _AGENT) and name not in ("seed", "prompt_revision")
     }
 
 

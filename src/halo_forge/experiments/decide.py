@@ -32,15 +32,17 @@ from halo_forge.report.comparison_text import format_points
 from halo_forge.report.decision_text import to_json
 from halo_forge.result import Result
 from halo_forge.results import load_results
-from halo_forge.results.revisions import has_other_revision, judges_in_words
+from halo_forge.results.revisions import has_other_revision, judges_in_words, prompt_revision_of
 from halo_forge.results.tries import AfterTries
 from halo_forge.runs.dry_run import unopened_plan
 from halo_forge.runs.fields import path_or_rows
 from halo_forge.runs.inputs import choose_problems, fetched, id_file
 from halo_forge.runs.outputs import checked_page, safe_name, write_file
 from halo_forge.runs.publish import write_comparison_page
+from halo_forge.runs.resume import stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.lines import encode_document
+from halo_forge.version import PROMPT_REVISION
 
 DECISION_FILE = "decision.json"
 _LEAST_JUDGED = 0.9  # the share of a look's samples that has to have a verdict
@@ -160,6 +162,7 @@ def _prepare(
     folder = _folder(settings.output, safe_name("decide", names[0], "vs", names[1], problem_set.name))
     seed = 0 if settings.seed is None else settings.seed
     problems = [problem for problem in problem_set.problems if problem.fault is None]
+    revision = _prompt_revision(given, [folder / f"{name}.json" for name in names], spec, listener)
     sides: list[Contender] = []
     for one, name in zip(given, names, strict=True):
         output = folder / f"{name}.json"
@@ -172,7 +175,7 @@ def _prepare(
             problems = stored.shared_problems(problems)
         else:
             named = {"model_name": name} if settings.model_name or callable(one.model) else {}
-            run = RunSpec(**one.given() | named, output=output)
+            run = RunSpec(**one.given() | named | {"prompt_revision": revision}, output=output)
             sides.append(
                 SampledModel(name, run, without_plans(listener), cancel, _earlier_runs(name, problem_set.name))
             )
@@ -185,6 +188,20 @@ def _prepare(
         return hashlib.sha256(f"{seed}\0{name}".encode("utf-8", "surrogatepass")).digest()
 
     return sides, sorted((problem.id for problem in problems), key=place), folder
+
+
+def _prompt_revision(
+    given: Sequence[Result | RunSpec], outputs: Sequence[Path], spec: RunSpec, listener: Listener
+) -> int:
+    """The revision of the prompts for both models: the user's, the started decision's, or a stored baseline's."""
+    if spec.prompt_revision is not None:
+        return spec.prompt_revision
+    started = None if spec.fresh else stored_prompt_revision(outputs)
+    of_results = (prompt_revision_of(one.run) for one in given if isinstance(one, Result))
+    revision = min(started or next(of_results, None) or PROMPT_REVISION, PROMPT_REVISION)
+    if revision != PROMPT_REVISION:
+        listener(Note(f"note: the prompts are of revision {revision}, like those of the stored samples"))
+    return revision
 
 
 def _stored_result(model: Any) -> Result | None:

@@ -22,16 +22,21 @@ from halo_forge.events import Event, Finished, Listener, Note, Planned, waiting,
 from halo_forge.experiments.check import Checked, CheckRequest, check_in_child
 from halo_forge.experiments.suite_file import Suite, within
 from halo_forge.models.function import ModelFunction
+from halo_forge.models.registry import SERVER
 from halo_forge.plan import DryRun
 from halo_forge.result import Result
 from halo_forge.results import load_results
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.fields import parse_metrics
+from halo_forge.runs.opening_notes import kept_revision_note
 from halo_forge.runs.outputs import checked_page, write_file
 from halo_forge.runs.precision import ALPHA
 from halo_forge.runs.publish import write_comparison_page
+from halo_forge.runs.resume import stored_prompt_revision
 from halo_forge.runs.spec import RunSpec
+from halo_forge.version import PROMPT_REVISION
 
+_Cell = tuple[str, str]  # a model and a benchmark
 _COMPLETE = ".complete"  # in the suite's folder: a digest of each complete cell
 
 
@@ -64,7 +69,7 @@ def run_suite(
         SuiteFailed: no cell has a result.
         Cancelled: `cancel` was set. Finished work is kept.
     """
-    specs = suite.specs(fresh=fresh, rejudge=rejudge)
+    specs = _with_common_prompts(suite.specs(fresh=fresh, rejudge=rejudge), listener)
     page = checked_page(suite.shared.get("html"), (), suite.folder.name)
     titles = {cell: " on ".join(cell) for cell in specs}
     checked = _check(suite, specs, listener, cancel, dry_run=False)
@@ -76,7 +81,7 @@ def run_suite(
         title, digest = f"[{number}/{len(specs)}] {titles[cell]}", checked.digests[titles[cell]]
         must_run = fresh or rejudge or spec.retry_refused or spec.track
         if not must_run and (known := complete.result(spec, digest)) is not None:
-            listener(Note(f"{title}: complete"))
+            listener(Note(f"{title}: complete{_unchecked_server(known)}"))
             results[cell] = known
             continue
         listener(Note(title))
@@ -98,6 +103,25 @@ def run_suite(
     if page is not None:
         write_comparison_page(page, table, listener)
     return SuiteResult(table, results, failures)
+
+
+def _with_common_prompts(specs: Mapping[_Cell, RunSpec], listener: Listener) -> dict[_Cell, RunSpec]:
+    """The cells of a suite that was started with earlier prompts: those that are still to start get them too."""
+    unset = {cell: spec for cell, spec in specs.items() if spec.prompt_revision is None and not spec.fresh}
+    stored = {cell: stored_prompt_revision([Path(str(spec.output))]) for cell, spec in unset.items()}
+    revision = min(filter(None, stored.values()), default=PROMPT_REVISION)
+    if revision == PROMPT_REVISION or all(stored.values()):
+        return dict(specs)
+    listener(kept_revision_note(revision))
+    new = {
+        cell: spec.model_copy(update={"prompt_revision": revision}) for cell, spec in unset.items() if not stored[cell]
+    }
+    return {**specs, **new}
+
+
+def _unchecked_server(result: Result) -> str:
+    """A remark on a complete cell. Its server is not asked, because people load one model after the other there."""
+    return "; if its server has other weights now, add --fresh" if result.setting("model", "engine") == SERVER else ""
 
 
 def plan_suite(

@@ -13,8 +13,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from halo_forge.answers.code_blocks import code_block
-from halo_forge.exporting.samples import SelectedSample
 from halo_forge.answers.extract.completions import as_written, up_to_its_end
+from halo_forge.exporting.samples import SelectedSample
 from halo_forge.models.base import SamplingSettings
 from halo_forge.raft.episodes import episode_conversations
 from halo_forge.raft.examples import split_thinking
@@ -110,7 +110,7 @@ def _kind(answer: SelectedSample) -> str:
 
 
 def _prompt(answer: SelectedSample) -> list[JSONObject]:
-    return chat_messages(answer.problem, SamplingSettings(system_prompt=answer.system_prompt))
+    return chat_messages(answer.problem, answer.prompting)
 
 
 def _completion(answer: SelectedSample) -> list[JSONObject]:

@@ -19,13 +19,16 @@ from typing import Self
 from halo_forge.episode import AgentFormat, Ending, Episode
 from halo_forge.errors import Cancelled, ResultFileError, StoreError, quote_path
 from halo_forge.exporting.sources import Source
+from halo_forge.models.base import SamplingSettings
 from halo_forge.raft.episodes import episode_conversations
 from halo_forge.raft.examples import split_thinking
 from halo_forge.raft.select import DuplicateFilter, TrainingCandidate, normalised_program, random_key
 from halo_forge.results.raft_run import Dropped
+from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.store import RunFiles, Scope, read_samples_file
 from halo_forge.store.tries import read_tries
 from halo_forge.types import FinishReason, Problem, Sample, SampleForm, Turn
+from halo_forge.version import PROMPT_REVISION
 
 _SCHEMA = """
 PRAGMA journal_mode = OFF;
@@ -46,13 +49,13 @@ class SelectedSample:
 
     Attributes:
         problem: as the model saw it, with the sample's earlier tries.
-        system_prompt: that of the run.
+        prompting: the run's settings that its prompts depend on.
     """
 
     problem: Problem
     sample: Sample
     passed: bool
-    system_prompt: str | None
+    prompting: SamplingSettings
 
 
 class SampleIndex:
@@ -72,7 +75,7 @@ class SampleIndex:
         self.inferred = 0
         self._path = path
         self._seed = seed
-        self._system_prompts: list[str | None] = []  # by result
+        self._prompting: list[SamplingSettings] = []  # by result
         self._database = sqlite3.connect(path)
 
     def __enter__(self) -> Self:
@@ -90,8 +93,10 @@ class SampleIndex:
         Raises:
             ResultFileError: the samples beside the result are not the ones that it counts.
         """
-        self._system_prompts.append(source.result.setting("sampling", "system_prompt"))
-        rows = self._rows(source, len(self._system_prompts) - 1, cancel)
+        system_prompt = source.result.setting("sampling", "system_prompt")
+        revision = prompt_revision_of(source.result.run) or PROMPT_REVISION
+        self._prompting.append(SamplingSettings(system_prompt=system_prompt, prompt_revision=revision))
+        rows = self._rows(source, len(self._prompting) - 1, cancel)
         self._database.executemany("INSERT INTO samples VALUES (?, ?, ?, ?, ?, ?)", rows)
 
     def _rows(self, source: Source, number: int, cancel: threading.Event) -> Iterator[tuple[object, ...]]:
@@ -149,7 +154,7 @@ class SampleIndex:
                 asked = problem.in_try(self._history(problem, result, index, attempt, sample))
                 reason = duplicates.drops(problem.id, _digest(asked, sample), group=passed)
             if reason is None:
-                kept.append(SelectedSample(asked, sample, passed, self._system_prompts[result]))
+                kept.append(SelectedSample(asked, sample, passed, self._prompting[result]))
             else:
                 dropped[str(reason)] += 1
         return kept

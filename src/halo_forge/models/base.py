@@ -24,6 +24,7 @@ from halo_forge import former
 from halo_forge.models.messages import NOTHING_YET, SEED_SPACE, Prompt, Reply, Request
 from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.types import JSONObject, Problem, PromptStyle, Sample, SampleForm
+from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 GGUF_ENGINES = ("llamacpp", "llama-server")  # two builds of llama.cpp: our own, and the user's
 ReasoningEffort = Literal["none", "minimal", "low", "medium", "high", "xhigh", "max"]
@@ -97,6 +98,7 @@ class SamplingSettings:
     # whether prompts are long and continue earlier ones. Engines then use their cache, even if that changes a text
     reuses_prompts: bool = False
     offers_tools: bool = False  # whether prompts will have tools, so that an engine can check its chat template early
+    prompt_revision: int = PROMPT_REVISION  # see docs/reference/prompts.md
 
     def __post_init__(self) -> None:
         for name, neutral in OFF.items():  # so that two ways to say "off" are the same run
@@ -112,6 +114,16 @@ class SamplingSettings:
         if self.reasoning_effort is not None:
             arguments["reasoning_effort"] = self.reasoning_effort
         return arguments
+
+    @property
+    def has_first_prompts(self) -> bool:
+        """Whether the model is prompted as version 1.0 did it."""
+        return self.prompt_revision == FIRST_PROMPT_REVISION
+
+    def takes_for_code(self, problem: Problem) -> bool:
+        """Whether the model gets the problem's prompt as code to complete, and not as a request in prose."""
+        is_only_as_marked = self.has_first_prompts or self.protocol is not None
+        return problem.prompt_is_code if is_only_as_marked else problem.prompt_starts_program
 
     @property
     def max_total_tokens(self) -> int:
@@ -222,6 +234,14 @@ class LoadsModel(Protocol):
         """
 
 
+@runtime_checkable
+class ServesWeights(Protocol):
+    """An engine whose model is behind a server, which may get other weights under the same name."""
+
+    def fingerprint(self) -> JSONObject:
+        """What can be seen of the weights; see `halo_forge.models.openai.fingerprint`."""
+
+
 class Engine(Protocol):
     """Runs a model: it answers prompts, and knows nothing of problems."""
 
@@ -290,9 +310,9 @@ def sample_seed(run_seed: int, problem: Problem, index: int) -> int:
     return (int.from_bytes(digest[:4], "big") + index) % SEED_SPACE
 
 
-def sample_form(problem: Problem, style: PromptStyle) -> SampleForm:
+def sample_form(problem: Problem, style: PromptStyle, settings: SamplingSettings | None = None) -> SampleForm:
     """The form of a sample's text: a whole solution, or a continuation of the prompt's code."""
-    continues = style is PromptStyle.COMPLETION and problem.prompt_is_code
+    continues = style is PromptStyle.COMPLETION and (settings or SamplingSettings()).takes_for_code(problem)
     return SampleForm.COMPLETION if continues else SampleForm.SOLUTION
 
 

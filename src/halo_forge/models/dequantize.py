@@ -26,7 +26,11 @@ from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.gguf import read_header
 from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.llamacpp import same_tokens
+from halo_forge.models.llamacpp.options import LlamaOptions
+from halo_forge.models.llamacpp.prompts import GgufPrompts
+from halo_forge.models.prompt_style import record_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.types import PromptStyle
 
 _log = logging.getLogger(__name__)
 
@@ -71,8 +75,14 @@ def _unpack(gguf: Path, work: Path) -> None:
     try:
         model.save_pretrained(work)
         tokenizer.save_pretrained(work)
+        if tokenizer.chat_template and _style(gguf) is PromptStyle.COMPLETION:  # the directory names every end token
+            record_style(work, PromptStyle.COMPLETION)
     except SafetensorError as error:  # safetensors' replacement for an OSError
         raise OSError(errno.EIO, first_line(error)) from error
+
+
+def _style(gguf: Path) -> PromptStyle:
+    return GgufPrompts(gguf, read_header(gguf), LlamaOptions(), SamplingSettings()).choice.style
 
 
 def _read(gguf: Path, isolated: Path) -> tuple[Any, Any]:

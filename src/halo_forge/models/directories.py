@@ -23,6 +23,7 @@ from halo_forge.models.base import ModelInfo
 
 MODEL_FILE = "config.json"
 ADAPTER_FILE = "adapter_config.json"
+STYLE_FILE = "halo_forge.json"  # says which prompts the model needs
 _RESULT_DIRECTORIES = ("final_model", "adapter")  # where a training run stores its result; merged weights come first
 _CYCLE = re.compile(r"(cycle_\d+)_final")
 _BASE = "base_model_name_or_path"
@@ -31,6 +32,7 @@ _WEIGHTS = ("*.safetensors", "*.bin")
 _CONFIG = (
     MODEL_FILE,
     ADAPTER_FILE,
+    STYLE_FILE,
     "generation_config.json",
     "tokenizer.json",
     "tokenizer_config.json",

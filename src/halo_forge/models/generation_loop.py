@@ -22,6 +22,7 @@ from typing import Any, Protocol
 from halo_forge.errors import EngineError, TemplateRefused
 from halo_forge.models.base import Capabilities, ModelInfo, Placement, SamplingSettings, split_requests
 from halo_forge.models.messages import Prompt, Reply, Request, ready_request
+from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.prompting import refused_by_template
 from halo_forge.models.token_choice import penalized, sample_tokens
@@ -83,6 +84,10 @@ class DecoderEngine:
         self.settings = settings
         self._load = load
         self._decoder: Decoder | None = None
+
+    @property
+    def prompt_choice(self) -> PromptChoice:
+        return self._tokenizer.prompt_choice
 
     @property
     def capabilities(self) -> Capabilities:
@@ -187,7 +192,7 @@ class _GenerationLoop:
             self._slots = self._decoder.slots(prefilled)
         settings = self._settings.of(prompt)
         self._slots.place(len(self._running), prefilled, min(context, len(tokens) + settings.max_total_tokens))
-        stops = prompt.stop(self._tokenizer.style)
+        stops = self._tokenizer.stops(prompt)
         seed = prompt.seed_of(request.first_index)
         self._running.append(_Sequence(request, tokens, settings, stops, random.Random(seed)))
 

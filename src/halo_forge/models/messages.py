@@ -111,6 +111,8 @@ class Prompt:
             server, which has the earlier turns in its cache.
         in_conversation: whether the model's own replies make up the prompt, or will. If a server or a chat template
             keeps refusing such a prompt, the reply has `FinishReason.REFUSED`, and is not an error.
+        ends_before_code: whether `text` ends with white space that leads to a word or to an indented line. An engine
+            may then leave that white space to the model; see `halo_forge.models.token_healing`.
     """
 
     id: str
@@ -123,6 +125,7 @@ class Prompt:
     completion_stop: tuple[str, ...] = ()
     lane: int | None = None
     in_conversation: bool = False
+    ends_before_code: bool = False
 
     @property
     def answer_start(self) -> str:

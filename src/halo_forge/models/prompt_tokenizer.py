@@ -4,14 +4,18 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Sequence
-from functools import cached_property
+from dataclasses import replace
+from functools import cached_property, partial
 from typing import Any
 
 from halo_forge import thinking
 from halo_forge.errors import ModelError, TemplateRefused, first_line
-from halo_forge.models import prompting
+from halo_forge.models import prompting, token_healing
 from halo_forge.models.base import SamplingSettings
+from halo_forge.models.chat_template import QUESTION, thinking_in_effect
+from halo_forge.models.directories import Checkpoint
 from halo_forge.models.messages import Prompt, Reply, Request
+from halo_forge.models.prompt_style import WITH_TEMPLATE, WITHOUT_TEMPLATE, PromptChoice, choose, directory_evidence
 from halo_forge.types import FinishReason, JSONObject, PromptStyle
 
 _CONTEXT = 8  # preceding tokens that may affect how a text's first token is decoded (a leading space)
@@ -21,8 +25,18 @@ _MARK_TOKENS = 32  # enough for any mark that opens the thinking, even if each c
 class PromptTokenizer:
     """Encodes prompts for one model and decodes its answers."""
 
-    def __init__(self, tokenizer: Any, eos_token_ids: set[int], settings: SamplingSettings, model_name: str) -> None:
+    def __init__(
+        self,
+        tokenizer: Any,
+        eos_token_ids: set[int],
+        settings: SamplingSettings,
+        model_name: str,
+        weights: Checkpoint | None = None,
+    ) -> None:
         """Determine the prompt style and the tokens that end an answer.
+
+        Args:
+            weights: show whether a model with a chat template is a base model. Without them, it is a chat model.
 
         Attributes:
             eos_token_ids: ids that end an answer.
@@ -33,11 +47,14 @@ class PromptTokenizer:
         # Mistral's own tokenizer writes prompts without a template. Nothing in its file tells a base model from others.
         self._is_mistrals = type(tokenizer).__name__ == "MistralCommonBackend"
         chats = self._is_mistrals or bool(tokenizer.chat_template)
-        self.style = prompting.style_of(settings, PromptStyle.CHAT if chats else PromptStyle.COMPLETION)
-        if self.style is PromptStyle.CHAT and not chats:
-            raise ModelError(f"{model_name} has no chat template, so it is a base model; leave --prompt-style chat out")
+        self.can_chat = chats
         own = set() if tokenizer.eos_token_id is None else {tokenizer.eos_token_id}
         turn_end = self._turn_end() if chats else set()
+        evidence = partial(self._evidence, weights, turn_end - eos_token_ids - own)
+        self._choice = choose(settings, WITH_TEMPLATE if chats else WITHOUT_TEMPLATE, evidence)
+        self.style = self._choice.style
+        if self.style is PromptStyle.CHAT and not chats:
+            raise ModelError(f"{model_name} has no chat template, so it is a base model; leave --prompt-style chat out")
         self.eos_token_ids = frozenset(eos_token_ids | own | turn_end)
         preferred = turn_end if self.style is PromptStyle.CHAT else own
         self.eos_token_id = min(preferred or self.eos_token_ids, default=None)
@@ -46,10 +63,43 @@ class PromptTokenizer:
         self._dropped = special.keys() - marks if marks else None  # `None` lets the tokenizer drop all special tokens
         prompting.check_switches(settings, self._render_with, model_name)
 
+    def _evidence(self, weights: Checkpoint | None, unnamed_ends: set[int]) -> PromptChoice:
+        if weights is None or self._is_mistrals:
+            return WITH_TEMPLATE
+        unnamed_end = next(((token, self.token_text(token)) for token in unnamed_ends), None)
+        return directory_evidence(weights, unnamed_end, self._tokenizer.added_tokens_decoder)
+
+    @property
+    def prompt_choice(self) -> PromptChoice:
+        """The prompts that the model gets, and why."""
+        if self.style is not PromptStyle.CHAT:
+            return self._choice
+        return replace(self._choice, thinking=thinking_in_effect(self.settings, self._question))
+
+    def _question(self, variables: JSONObject) -> str | None:
+        try:
+            return self._render_with(QUESTION, variables, "a question")
+        except TemplateRefused:
+            return None
+
+    @cached_property
+    def _joins_indentation(self) -> bool:
+        return token_healing.joins_indentation(lambda text: len(self.encode_answer(text)))
+
+    def sent(self, prompt: Prompt) -> Prompt:
+        """The prompt as the model gets it: a completion prompt may lack the white space at its end."""
+        if self.style is PromptStyle.CHAT:
+            return prompt
+        return token_healing.healed(prompt, joins=self._joins_indentation)
+
+    def stops(self, prompt: Prompt) -> tuple[str, ...]:
+        """The stop sequences to apply while the model answers a prompt."""
+        return self.sent(prompt).stop(self.style)
+
     def render(self, prompt: Prompt) -> str:
         """The whole prompt as text, special tokens included."""
         if self.style is PromptStyle.COMPLETION:
-            return prompt.text
+            return self.sent(prompt).text
         return str(self._templated(prompt, tokenize=False))
 
     def _templated(self, prompt: Prompt, *, tokenize: bool) -> Any:
@@ -94,7 +144,7 @@ class PromptTokenizer:
 
     def encode(self, prompt: Prompt) -> list[int]:
         if self.style is PromptStyle.COMPLETION:
-            return self.encode_text(prompt.text)
+            return self.encode_text(self.sent(prompt).text)
         ids: list[int] = self._templated(prompt, tokenize=True)
         return ids
 
@@ -221,7 +271,7 @@ class PromptTokenizer:
             think_tokens = bisect_left(
                 range(len(answer)), True, key=lambda n: bool(thinking.answer_start(self.whole_text(prompt, answer[:n])))
             )
-        return Reply(
+        reply = Reply(
             prompt_id=request.prompt.id,
             index=request.first_index,
             text=prefix + text,
@@ -233,6 +283,7 @@ class PromptTokenizer:
             seed=request.prompt.seed_of(request.first_index),
             think_tokens=think_tokens,
         )
+        return token_healing.restored(reply, request.prompt, self.sent(request.prompt))
 
     def _turn_end(self) -> set[int]:
         """The added token that the chat template puts after an answer. Fine-tuned models often emit only this one."""

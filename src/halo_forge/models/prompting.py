@@ -1,4 +1,4 @@
-"""Helpers that all engines share: choose chat or completion, check the template, size the context, cut answers.
+"""Helpers that all engines share: check the options and the template, size the context, cut answers.
 
 The wording of prompts is not here, but in `halo_forge.solvers.prompts`.
 """
@@ -27,16 +27,20 @@ def style_of(settings: SamplingSettings, model_style: PromptStyle) -> PromptStyl
         raise ModelError(
             f"--protocol {protocol.name} needs chat prompts, and this model gets completion prompts; leave it out"
         )
+    if style is PromptStyle.COMPLETION and (option := option_for_chat(settings)) is not None:
+        raise ModelError(f"{option} needs chat prompts, and this model gets completion prompts; leave it out")
+    return style
+
+
+def option_for_chat(settings: SamplingSettings) -> str | None:
+    """An option in use that needs chat prompts; ``None`` if there is none."""
     of_chat = {
         "--think-budget": settings.think_budget,
         "--thinking": settings.thinking,
         "--reasoning-effort": settings.reasoning_effort,
         "--tries": settings.tries,
     }
-    option = next((option for option, value in of_chat.items() if value is not None), settings.needs_chat)
-    if style is PromptStyle.COMPLETION and option is not None:
-        raise ModelError(f"{option} needs chat prompts, and this model gets completion prompts; leave it out")
-    return style
+    return next((option for option, value in of_chat.items() if value is not None), settings.needs_chat)
 
 
 def check_switches(

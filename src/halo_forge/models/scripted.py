@@ -77,7 +77,7 @@ class ScriptedSampler:
 
     def _sample(self, problem: Problem, index: int) -> Sample:
         seed = sample_seed(self._settings.seed, problem, index)
-        form = sample_form(problem, self._style)
+        form = sample_form(problem, self._style, self._settings)
         if self._script is not None:
             return Sample(problem.id, index, self._script(problem, index, seed), form, FinishReason.STOP, seed=seed)
         latest_first = ((problem.id, number) for number in range(len(problem.history) + 1, 0, -1))

@@ -191,7 +191,9 @@ def _language(fields: ProblemRecord, record: Record, source: Source) -> Language
 
 def _seems_code(fields: ProblemRecord, language: Language, record: Record) -> bool:
     """Whether the prompt is the start of the program, if the record does not say."""
-    if any(key is not None for key in (fields.prompt_is_code, fields.project, fields.repo_function, fields.repo_commit)):
+    if any(
+        key is not None for key in (fields.prompt_is_code, fields.project, fields.repo_function, fields.repo_commit)
+    ):
         return False
     has_tests = any(getattr(fields, key) is not None for key in TEST_KEYS)
     if not has_tests and language_of_code(fields.prompt, record.data) is language:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from halo_forge.answers.edits.diffs import unquoted
-from halo_forge.types import Problem, SampleForm
+from halo_forge.types import Problem
 from halo_forge.work import StoredWork
 
 _HEADER = "diff --git "

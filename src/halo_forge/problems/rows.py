@@ -93,7 +93,6 @@ FORMATS: dict[str, Format] = {
     "humaneval": humaneval.FORMAT,
     "halo-forge": FORMAT,
 }
-_WITH_PROSE_PROMPTS = (mbpp.FORMAT, evalplus.MBPP_FORMAT)
 
 
 def known_format(row: JSONObject) -> Format:
@@ -148,9 +147,11 @@ def _with_original_prompt(row: JSONObject, form: Format, defaults: JSONObject) -
     request = _last_request(prompt) if isinstance(prompt, list) else prompt
     if not isinstance(request, str) or not request.strip():
         return row
-    if form in _WITH_PROSE_PROMPTS:
+    if "test_list" in row:  # MBPP, whose prompts are prose
         return row | {"prompt": request}
-    if request is prompt and (form is FORMAT or not is_prose(request)):
+    if form is evalplus.MBPP_FORMAT:  # its prompt is a docstring, which runs before the reference solution
+        return row if isinstance(prompt, str) and not is_prose(request) else row | {"prompt": '""""""\n'}
+    if isinstance(prompt, str) and (form is FORMAT or not is_prose(request)):
         return row
     given = defaults | row
     language = NAMES.get(str(given.get("language") or Language.PYTHON).lower())

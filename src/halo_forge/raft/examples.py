@@ -11,14 +11,16 @@ Limits: answers without recorded tokens (engines ``llamacpp`` and ``openai``) ar
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from halo_forge import thinking
+from halo_forge.answers.extract.completions import as_written, up_to_its_end
 from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.directories import resolve
 from halo_forge.models.hub import fetch
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.token_healing import held_back
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.store import files
 from halo_forge.store.lines import decode_line, encode_line, read_lines
@@ -66,20 +68,28 @@ class Example:
 
 def to_example(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cycle: int) -> Example:
     """A sample as a training example. Its recorded tokens are used if they end with one of the model's end tokens."""
-    prompt = tuple(tokenizer.encode(prompt_for(problem, tokenizer.settings)))
-    ids = sample.token_ids
-    if not ids or ids[-1] not in tokenizer.eos_token_ids:
-        ids = with_end(tokenizer, tokenizer.encode_answer(sample.text))
-    return Example(prompt, ids, sample.problem_id, cycle, sample.index)
+    prompt = prompt_for(problem, tokenizer.settings)
+    ids, text = sample.token_ids, _judged_text(tokenizer, problem, sample)
+    if not ids or ids[-1] not in tokenizer.eos_token_ids or text != sample.text:
+        ids = with_end(tokenizer, tokenizer.encode_answer(held_back(prompt, tokenizer.sent(prompt)) + text))
+    return Example(tuple(tokenizer.encode(prompt)), ids, sample.problem_id, cycle, sample.index)
+
+
+def _judged_text(tokenizer: PromptTokenizer, problem: Problem, sample: Sample) -> str:
+    """A sample's text without what a base model wrote after its function, which was not judged."""
+    if tokenizer.settings.has_first_prompts or as_written(problem, sample).form is not SampleForm.COMPLETION:
+        return sample.text
+    return up_to_its_end(problem, sample.text)
 
 
 def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cycle: int) -> Example:
     """Another model's sample as a training example. Its thinking is kept only if the student thinks too."""
-    prompt = tokenizer.encode(prompt_for(problem, tokenizer.settings))
-    thought, text = split_thinking(sample)
+    asked = prompt_for(problem, tokenizer.settings)
+    prompt = tokenizer.encode(asked)
+    thought, text = split_thinking(replace(sample, text=_judged_text(tokenizer, problem, sample)))
     if (marks := tokenizer.thinking_marks) is not None:
         text = with_thinking(marks, tokenizer.think_prefix(prompt), thought, text)
-    answer = with_end(tokenizer, tokenizer.encode_answer(text))
+    answer = with_end(tokenizer, tokenizer.encode_answer(held_back(asked, tokenizer.sent(asked)) + text))
     return Example(tuple(prompt), answer, sample.problem_id, cycle, sample.index)
 
 
@@ -148,4 +158,4 @@ def load_tokenizer(base: Path, settings: SamplingSettings) -> PromptTokenizer:
         from halo_forge.models.transformers.load import read_ends, read_tokenizer
 
     weights = resolve(base, fetch)
-    return PromptTokenizer(read_tokenizer(weights), read_ends(weights), settings, str(base))
+    return PromptTokenizer(read_tokenizer(weights), read_ends(weights), settings, str(base), weights)

@@ -38,11 +38,13 @@ from halo_forge.results import load_results
 from halo_forge.results.raft_run import read_run
 from halo_forge.runs.inputs import fetched, read_ids, trainable
 from halo_forge.runs.judging import open_judging
+from halo_forge.runs.opening_notes import kept_revision_note
 from halo_forge.runs.outputs import checked_page, safe_name
 from halo_forge.runs.publish import track
 from halo_forge.store import RunFiles
 from halo_forge.tracking.record import raft_records
 from halo_forge.types import JSONObject
+from halo_forge.version import PROMPT_REVISION
 
 TRAINING_SETS = {"demo": "demo-train"}
 """Maps each set that is only for testing to the set that is trained on instead."""
@@ -79,6 +81,7 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     paths = RunPaths(_output(spec, source.name))
     page = checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
     spec = _with_room_for_demo(_with_checked_agent(spec, problems.parts, paths), paths)
+    spec = _with_prompt_revision(spec, paths, listener)
     base = trainable(source, listener, cancel)
     plan = _plan(spec, base, problems)
     check_engines(plan)
@@ -107,6 +110,7 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     paths = RunPaths(_output(spec, source.name))
     checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
     spec = _with_room_for_demo(_with_checked_agent(spec, problems.parts, paths), paths)
+    spec = _with_prompt_revision(spec, paths, listener)
     return checked_preview(_plan(spec, Path(), problems), source, paths, problems.parts, fresh=spec.fresh)
 
 
@@ -142,6 +146,16 @@ def _with_room_for_demo(spec: RaftSpec | FullSpec, paths: RunPaths) -> RaftSpec 
     return spec.model_copy(update={"max_tokens": _DEMO_MAX_TOKENS})
 
 
+def _with_prompt_revision(spec: RaftSpec | FullSpec, paths: RunPaths, listener: Listener) -> RaftSpec | FullSpec:
+    """The spec with the revision of the prompts for all phases: the user's, a stored run's, or the newest."""
+    if spec.prompt_revision is not None:
+        return spec
+    revision = (None if spec.fresh else paths.prompt_revision()) or PROMPT_REVISION
+    if revision != PROMPT_REVISION:
+        listener(kept_revision_note(revision))
+    return spec.model_copy(update={"prompt_revision": revision})
+
+
 def _run_cycles(
     spec: RaftSpec | FullSpec,
     plan: Plan,
@@ -159,7 +173,8 @@ def _run_cycles(
     if sampling.offers_tools:
         check_tool_calling(plan.base, tokenizer())
     progress = TrainingProgress(listener)
-    trainer = Trainer(plan.processes, cancel, progress, partial(measure_training, enabled=spec.hardware_metrics))
+    measuring = partial(measure_training, enabled=spec.hardware_metrics)
+    trainer = Trainer(plan.processes, cancel, progress, measuring, lambda: tokenizer().style)
     if spec.fresh or not paths.cycle(1).figures.exists():
         with waiting(listener, "checking the model"):
             check_exportable(weight_type(spec.export), plan.base)

@@ -21,6 +21,7 @@ from halo_forge.hardware.sampler import find_devices, measure
 from halo_forge.hardware.session import encode_session
 from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.packages import not_installed
+from halo_forge.models.prompt_style import record_style
 from halo_forge.models.registry import find_model
 from halo_forge.raft import child
 from halo_forge.raft.plan import CyclePaths, Plan, Sampling
@@ -86,12 +87,14 @@ class Trainer:
     Attributes:
         processes: number of training processes, one for each GPU (accelerate starts several; that is untested).
         measuring: a context manager for the training, called with the file for the hardware measurements.
+        prompt_style: finds the style of the examples' prompts, which is stored with the trained model.
     """
 
     processes: int
     cancel: threading.Event
     progress: TrainingObserver
     measuring: Callable[[Path], AbstractContextManager[None]]
+    prompt_style: Callable[[], PromptStyle]
 
     def train(self, base: Path, paths: CyclePaths, settings: TrainSettings, *, trial: bool = False) -> None:
         """Train on the examples of `paths`, and write the adapter, the merged weights and the figures there.
@@ -114,6 +117,8 @@ class Trainer:
             command = ["accelerate.commands.launch", "--num_processes", str(self.processes), "--module", *command]
         with paths.log.open("w+b") as log, self.measuring(paths.energy):
             self._run(command, log.fileno(), paths.log)
+        for name in () if trial else (ADAPTER, FINAL_MODEL):
+            record_style(work / name, self.prompt_style())
         for name in () if trial else (ADAPTER, FINAL_MODEL, FIGURES):
             shutil.rmtree(paths.root / name, ignore_errors=True)
             (work / name).replace(paths.root / name)
@@ -241,7 +246,7 @@ class Runner:
             return
         plan = self.plan
         spec = RunSpec(
-            **_explicit(teacher.settings) | {"prompt_style": style},
+            **_explicit(teacher.settings) | {"prompt_style": style, "prompt_revision": plan.settings.prompt_revision},
             model=teacher.model,
             prompts=plan.trained_on,
             only=ids,

@@ -22,6 +22,7 @@ from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import differences, read_identity
 from halo_forge.store.lines import decode_line, encode_document, encode_line, read_lines
 from halo_forge.types import JSONObject
+from halo_forge.version import FIRST_PROMPT_REVISION
 
 PLAN = "plan.json"
 _PARTS = ("train", "dev", "test")
@@ -209,6 +210,12 @@ class RunPaths:
             settings = self._stored_plan().get("settings", {}) if self.plan.exists() else None
         return settings is not None and bool(settings.get("max_tokens") != max_tokens)
 
+    def prompt_revision(self) -> int | None:
+        """The revision of the prompts with which the directory's run was started; ``None`` if it has no run."""
+        with files.store_errors(self.root):
+            settings = self._stored_plan().get("settings", {}) if self.plan.exists() else None
+        return None if settings is None else int(settings.get("prompt_revision", FIRST_PROMPT_REVISION))
+
     def _refuse_other_files(self) -> None:
         """Refuse a directory that has run files but no plan, because those files would be mistaken for this run's."""
         own = (self.baseline, self.final, self.sham_result, self.summary, self.sessions, self.sham.root)
@@ -345,5 +352,5 @@ def _relevant_settings(identity: JSONObject) -> JSONObject:
     judge, hardware measurement, or how the model and the limit were typed if they mean the same.
     """
     training = {name: value for name, value in identity["training"].items() if name != "micro_batch"}
-    settings = _without(identity["settings"], _IRRELEVANT)
+    settings = {"prompt_revision": FIRST_PROMPT_REVISION} | _without(identity["settings"], _IRRELEVANT)
     return {**_without(identity, ("model", "limit", "settings")), "training": training, **settings}

@@ -17,8 +17,8 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from halo_forge.answers.extract.completions import as_written, up_to_its_end
 from halo_forge.answers.extract import as_answered, extract_code
+from halo_forge.answers.extract.completions import as_written, up_to_its_end
 from halo_forge.errors import JudgeError
 from halo_forge.raft.enums import Keep
 from halo_forge.raft.episodes import ended_by_itself, episode_length

@@ -20,6 +20,8 @@ from halo_forge.events import Listener, Note
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, resolve
 from halo_forge.models.hub import fetch
+from halo_forge.models.prompt_style import trained_style
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import find_model
 from halo_forge.raft import completion
 from halo_forge.raft.conversations import remark_lines
@@ -38,7 +40,7 @@ from halo_forge.store import files
 from halo_forge.store.identity import differences
 from halo_forge.store.lines import encode_document
 from halo_forge.types import JSONObject, PromptStyle
-from halo_forge.version import __version__
+from halo_forge.version import FIRST_PROMPT_REVISION, __version__
 
 _OTHER_FILES = ("plan.json", "cycle.json", MODEL_FILE, ADAPTER_FILE)  # of a RAFT run, a cycle of one, a model
 
@@ -94,7 +96,7 @@ def _identity(spec: SftSpec, base: Path) -> JSONObject:
 def _train(spec: SftSpec, base: Path, paths: SftPaths, listener: Listener, cancel: threading.Event) -> JSONObject:
     """Read the data and train on it. Returns the figures for the record."""
     check_exportable(weight_type(spec.export), base)
-    tokenizer = load_tokenizer(base, SamplingSettings(prompt_style=PromptStyle(spec.prompt_style)))
+    tokenizer = _tokenizer(base, PromptStyle(spec.prompt_style))
     data = read_data(str(spec.data), tokenizer, context_length(base), cancel)
     examples = data.examples
     settings = spec.train_settings(spec.seed)
@@ -111,13 +113,21 @@ def _train(spec: SftSpec, base: Path, paths: SftPaths, listener: Listener, cance
         listener(Note(line))
     started = time.time()
     measuring = partial(measure_training, enabled=spec.hardware_metrics)
-    Trainer(spec.train_gpus, cancel, TrainingProgress(listener), measuring).train(base, paths, settings)
+    trainer = Trainer(spec.train_gpus, cancel, TrainingProgress(listener), measuring, lambda: tokenizer.style)
+    trainer.train(base, paths, settings)
     return {
         "halo_forge": __version__,
         "training": training_figures(read_figures(paths.figures)),
         "training_wall_s": time.time() - started,
         "training_hardware": measured_training(paths.energy),
     }
+
+
+def _tokenizer(base: Path, style: PromptStyle) -> PromptTokenizer:
+    """The encoder of the examples. A base model with a chat template learns to chat, as people mean it to in SFT."""
+    if style is PromptStyle.AUTO:
+        style = trained_style(resolve(base, fetch)) or style
+    return load_tokenizer(base, SamplingSettings(prompt_style=style, prompt_revision=FIRST_PROMPT_REVISION))
 
 
 def _check_output_directory(root: Path, base: Path) -> None:

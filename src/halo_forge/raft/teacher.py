@@ -19,6 +19,7 @@ from halo_forge.types import JSONObject
 
 # The student's values for these would not fit another model, so the teacher starts from the defaults.
 _OF_ONE_MODEL = ("engine", "engine_option", "thinking", "reasoning_effort", "think_budget")
+_NOT_SHARED = (*_OF_ONE_MODEL, "prompt_revision")  # the plan has the revision once, for student and teacher
 _SAMPLING = ("max_tokens", "temperature", "top_p", "top_k", "min_p", "presence_penalty", "repetition_penalty")
 _PRICES = ("price_in", "price_out", "price_cached", "price_cache_write")
 _KEYS = (*_OF_ONE_MODEL, *_SAMPLING, "concurrency", "request_field", *_PRICES)
@@ -62,7 +63,7 @@ class Teacher:
     @classmethod
     def of(cls, model: str, student: RunSettings, options: Mapping[str, Any]) -> Teacher:
         """A teacher that is prompted, sampled and judged like the student, except for its own `options`."""
-        shared = {name: value for name, value in student.given().items() if name not in _OF_ONE_MODEL}
+        shared = {name: value for name, value in student.given().items() if name not in _NOT_SHARED}
         settings = {name: value for name, value in (shared | dict(options)).items() if value is not None}
         try:
             return cls(model, RunSettings(**settings))

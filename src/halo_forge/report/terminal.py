@@ -19,6 +19,7 @@ from halo_forge.report.fact_text import fact_lines
 from halo_forge.report.numbers import format_significant
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.result import AgentCount, Cost, Hardware, Result
+from halo_forge.results.answer_faults import AnswerFault
 from halo_forge.results.caveats import caveats_of, step_limit_advice
 from halo_forge.results.tries import solved_in_any_try
 from halo_forge.thinking import advised_budget
@@ -47,6 +48,7 @@ Again = Callable[[Mapping[str, str | None]], str]
 """Returns the command line that created a result, with some options changed."""
 _INTERVAL = "95% interval"
 _BAR = 24
+_ENDLESS = (AnswerFault.LOOPS, AnswerFault.REPEATS_PROMPT)  # a higher token limit does not help such answers
 _MANY_CUT = 0.2  # share of the samples
 
 
@@ -94,7 +96,8 @@ def next_steps(
             more = advised_budget(limit + (budget or 0))
             options = {"--think-budget": str(more), "--output": _sibling_result(result_file, f"think-{more}")}
             yield f"let it think longer: {tokens.thinking_cut} of {judged} samples got to no answer", again(options)
-        if tokens.truncated - tokens.thinking_cut > _MANY_CUT * judged:
+        endless = sum(caveat.samples or 0 for caveat in result.caveats if caveat.kind in _ENDLESS)
+        if tokens.truncated - tokens.thinking_cut - endless > _MANY_CUT * judged:
             options = {"--max-tokens": str(2 * limit), "--output": _sibling_result(result_file, f"tokens-{2 * limit}")}
             yield "let it write more", again(options)
     if result.can_continue and result.agent is not None:

@@ -16,6 +16,8 @@ from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.projects.commits import SHOWS_TESTS
 from halo_forge.result import Result, RunState
+from halo_forge.results import answer_faults
+from halo_forge.results.answer_faults import AnswerFault
 from halo_forge.results.idle_tests import has_idle_test
 from halo_forge.results.revisions import mixed_revisions
 from halo_forge.results.swe_bench import has_official_image
@@ -41,6 +43,12 @@ class _JudgedRun:
             judged = sum(later.samples for later in self.result.later_tries.values())
             return f"{found.samples} of {pluralise(judged, 'later try', 'later tries')}"
         return f"{found.samples} of {pluralise(self.result.samples.total, 'sample')}"
+
+    def frequent_faults(self) -> list[tuple[AnswerFault, Affected]]:
+        """The faults that so many answers have that the set-up is the likely cause, the most frequent first."""
+        fewest = max(answer_faults.MIN_SAMPLES, answer_faults.MIN_SHARE * self.result.samples.total)
+        faults = [] if self.of_later_tries else most_first(self.symptoms.answer_faults)
+        return [(fault, found) for fault, found in faults if found.samples >= fewest]
 
     def on_problems(self, kind: str, problems: Sequence[Problem], what: str, advice: str) -> Caveat:
         """A caveat that concerns all samples of some problems."""
@@ -316,11 +324,19 @@ def _perhaps_drafts(run: _JudgedRun) -> Iterator[Caveat]:
         yield _on_samples("perhaps_drafts", found, what, "put the <think> of the chat template before every text")
 
 
+def _answer_faults(run: _JudgedRun) -> Iterator[Caveat]:
+    for fault, found in run.frequent_faults():
+        what = f"{run.share(found)} {answer_faults.DESCRIPTIONS[fault]}"
+        yield _on_samples(fault.value, found, what, answer_faults.remedy(fault, run.result))
+
+
 def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
-    if (found := run.symptoms.cut_off).samples:
+    explained = sum(run.symptoms.cut_off_with_fault[fault] for fault, _ in run.frequent_faults())
+    found = replace(run.symptoms.cut_off, samples=run.symptoms.cut_off.samples - explained)
+    if found.samples:
         what = f"{run.share(found)} failed after being cut off at the token limit"
         advice = _if_sampled(run, "allow more with --max-tokens", "sample them again with a higher limit")
-        yield _on_samples("cut_off", found, what, advice)
+        yield Caveat("cut_off", what, advice, None if explained else len(found.problems), found.samples)
 
 
 def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
@@ -443,7 +459,8 @@ def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if many samples failed for one reason, unless another caveat already names that reason."""
     failure, seen = run.result.common_failure, run.symptoms
     named = (seen.prompt_too_long, seen.filtered, seen.only_reasoning, seen.cut_off, seen.no_main)
-    if failure is not None and all(one.samples < failure.samples for one in (*named, *seen.other_languages.values())):
+    others = (*seen.other_languages.values(), *seen.answer_faults.values())
+    if failure is not None and all(one.samples < failure.samples for one in (*named, *others)):
         what = (
             f"{failure.samples} of {run.result.samples.total} samples failed for one reason, which is seldom the "
             f"model's skill: {failure.reason}"
@@ -472,6 +489,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _filtered,
     _only_reasoning,
     _perhaps_drafts,
+    _answer_faults,
     _cut_off,
     _episodes_cut_short,
     _identical_samples,

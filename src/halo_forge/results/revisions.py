@@ -1,4 +1,4 @@
-"""Says which revisions of the judge gave a result's verdicts, and how to judge its samples again.
+"""Says which revisions of the judge and the prompts a result has, and how to judge its samples again.
 
 A correction of the judge changes scores, although the model is the same. So a result that mixes revisions has a caveat,
 and so has a result that is compared with one of another revision. Nothing is refused or judged here.
@@ -8,17 +8,27 @@ from __future__ import annotations
 
 import os
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 from halo_forge.errors import StoreError
 from halo_forge.result import Result
 from halo_forge.store import RunFiles
 from halo_forge.types import Caveat, Limits
-from halo_forge.version import JUDGE_REVISION, UNRECORDED_REVISION
+from halo_forge.version import FIRST_PROMPT_REVISION, JUDGE_REVISION, UNRECORDED_REVISION
 
 MIXED_REVISIONS, OTHER_REVISION = "mixed_revisions", "other_revision"  # kinds of caveat
 _SAMPLES = ".samples.jsonl"
+
+
+def prompt_revision_of(run: Mapping[str, Any]) -> int | None:
+    """The revision of the prompts in a run's settings; ``None`` if halo-forge did not prompt the model."""
+    sampling = run.get("sampling")
+    if not isinstance(sampling, dict):
+        return None
+    revision = sampling.get("prompt_revision")
+    return revision if isinstance(revision, int) else FIRST_PROMPT_REVISION
 
 
 def revisions_of(result: Result) -> tuple[int, ...]:

@@ -12,7 +12,9 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from halo_forge.answers.extract import is_only_reasoning, labelled_language
+from halo_forge.answers.extract.completions import has_ended
 from halo_forge.episode import Episode
+from halo_forge.results.answer_faults import AnswerFault, fault_of
 from halo_forge.thinking import THINK
 from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, TestStyle, Verdict
 from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
@@ -77,6 +79,9 @@ class Symptoms:
     other_models: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))
     anomalies: dict[Anomaly, Affected] = field(default_factory=lambda: defaultdict(Affected))
     """by anomaly, counting both passed and failed samples"""
+    answer_faults: dict[AnswerFault, Affected] = field(default_factory=lambda: defaultdict(Affected))
+    cut_off_with_fault: Counter[AnswerFault] = field(default_factory=Counter)
+    """those of `cut_off` that have a fault, which a higher token limit would not cure"""
     _texts: dict[str, int | None] = field(default_factory=dict)  # hash of a problem's one text; None if it has several
 
     def add(self, problem: Problem, sample: Sample, verdict: Verdict) -> None:
@@ -102,8 +107,12 @@ class Symptoms:
         text = hash(said) if said else None
         if self._texts.setdefault(problem.id, text) != text:
             self._texts[problem.id] = None
-        if not verdict.passed and (cause := self._cause(problem, sample, verdict)) is not None:
+        cause = None if verdict.passed else self._cause(problem, sample, verdict)
+        if cause is not None:
             cause.add(sample)
+        if cause is not self.only_reasoning and (fault := fault_of(problem, sample, verdict)) is not None:
+            self.answer_faults[fault].add(sample)
+            self.cut_off_with_fault[fault] += cause is self.cut_off
 
     def has_one_text(self, problem: Problem) -> bool:
         """Whether all judged samples of a problem have the same text, which is not empty."""
@@ -132,7 +141,8 @@ class Symptoms:
         if Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
             return None  # a higher token limit would not help
         if sample.finish_reason is FinishReason.LENGTH:
-            return self.cut_off
+            is_whole = sample.form is SampleForm.COMPLETION and has_ended(problem, sample.text)
+            return None if is_whole else self.cut_off
         is_program = problem.test_style in _WHOLE_PROGRAMS
         lacks_main = verdict.outcome is Outcome.COMPILE_ERROR and _NO_MAIN.search(verdict.detail)
         return self.no_main if is_program and lacks_main else None

@@ -27,6 +27,7 @@ from halo_forge.models.base import (
     ModelInfo,
     Placement,
     Sampler,
+    ServesWeights,
     capabilities,
     omitted_settings,
     runs_on_this_cpu,
@@ -34,6 +35,7 @@ from halo_forge.models.base import (
 from halo_forge.models.defaults import described, with_model_sampling
 from halo_forge.models.function import ITS_OWN_SETTINGS, FunctionEngine, ModelFunction
 from halo_forge.models.preview import engine_plan, missing_download
+from halo_forge.models.prompt_style import prompt_choice
 from halo_forge.models.registry import (
     ENGINES,
     EngineRequest,
@@ -48,7 +50,7 @@ from halo_forge.plan import Download, DryRun, EnginePlan, EpisodePlan, RunPlan
 from halo_forge.problems import ProblemSet
 from halo_forge.report.plan_text import format_episodes
 from halo_forge.result import NAMES_LIMIT
-from halo_forge.runs import continuing, identity
+from halo_forge.runs import continuing, identity, opening_notes
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.earlier import with_earlier_model_hash
 from halo_forge.runs.early_warning import warning_of_cut_thinking
@@ -58,7 +60,8 @@ from halo_forge.runs.judging import Judging, RemainingWork
 from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.pipeline import generate_missing, generate_requested, with_unjudgeable
 from halo_forge.runs.planning import Workload
-from halo_forge.runs.resume import check_resumable, open_run
+from halo_forge.runs.resume import check_resumable, open_run, stored_prompt_revision
+from halo_forge.runs.served_weights import FINGERPRINT, check_weights
 from halo_forge.runs.solvers import choose_solver
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import LaterTries
@@ -73,6 +76,7 @@ from halo_forge.store.resume import OnVerdict, StoredProgress, peek
 from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import JSONObject, Sample, SampleKey, SampleKeys, SamplingOverrides
 from halo_forge.verifiers import feedback
+from halo_forge.version import PROMPT_REVISION
 
 _BYTES_PER_TOKEN = 2  # as many as engines assume at most when they size their context
 
@@ -95,6 +99,10 @@ class FromModel:
     _is_open = _is_loaded = False
     _warnings: Sequence[str] = ()  # of the solver's checks
     _announced: EpisodePlan | None = None
+    _why_engine: str | None = None  # for the first lines, until they are shown
+    _keeps_stored_revision = False
+    _weights_note: Note | None = None
+    _other_weights: tuple[str, ...] = ()
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
@@ -131,6 +139,7 @@ class FromModel:
             the sampling settings, as far as they are known without the model.
         """
         spec, model, files = self._spec, self._model, RunFiles.of(output)
+        self._take_stored_revision(output)
         sampling: JSONObject = json.loads(json.dumps(self._sampling_identity()))
         if not isinstance(model, ModelSource):
             return sampling
@@ -151,17 +160,44 @@ class FromModel:
     @contextlib.contextmanager
     def open(self, *, dry_run: bool = False) -> Iterator[None]:
         """Open the model's engine, and free it when the context ends. `work` loads the model."""
-        model = self._model
-        self._engine = (
-            self._open_engine(model, dry_run) if isinstance(model, ModelSource) else self._open_function(model)
-        )
+        self._take_stored_revision(self._result_file())
+        self._engine = self._open_model(dry_run)
         try:
             self._is_open = True
-            self.output = result_file(self._spec.output, self._chosen.run_name(self._name))
+            self.output = self._result_file()
+            if self._take_stored_revision(self.output):  # a server has only now told the name of its model
+                self._engine.close()
+                self._engine = self._open_model(dry_run)
             self._keep_stored_engine()
+            if dry_run:
+                self._introduce()
             yield
         finally:
             self._engine.close()
+
+    def _result_file(self) -> Path:
+        return result_file(self._spec.output, self._chosen.run_name(self._name))
+
+    def _open_model(self, dry_run: bool) -> Engine | Sampler:
+        model = self._model
+        return self._open_engine(model, dry_run) if isinstance(model, ModelSource) else self._open_function(model)
+
+    def _take_stored_revision(self, output: Path) -> bool:
+        """Take the stored run's prompts, unless the user has chosen some. Returns whether that changed the settings."""
+        if self._spec.fresh or self._spec.prompt_revision is not None:
+            return False
+        revision = stored_prompt_revision([output]) or PROMPT_REVISION
+        self._keeps_stored_revision = revision != PROMPT_REVISION
+        before, self._sampling = self._sampling, replace(self._sampling, prompt_revision=revision)
+        return revision != before.prompt_revision
+
+    def _introduce(self) -> None:
+        """Name the engine and the prompts."""
+        if self._why_engine is not None:
+            self._listener(opening_notes.engine_note(self._engine, self._why_engine))
+        choice, is_stored = prompt_choice(self._engine), self._keeps_stored_revision
+        for note in opening_notes.prompt_notes(choice, self._sampling, is_stored_revision=is_stored):
+            self._listener(note)
 
     def _keep_stored_engine(self) -> None:
         """Resume with the second choice of ``auto`` if the stored run has it, as it does if the first did not start."""
@@ -176,10 +212,7 @@ class FromModel:
     def _change_engine(self, request: EngineRequest, why: str) -> None:
         self._engine.close()
         self._engine, self._request = open_engine(request), request
-        self._name_engine(self._engine, why)
-
-    def _name_engine(self, engine: Engine | Sampler, why: str) -> None:
-        self._listener(Note(f"engine {engine.info.engine} ({engine.info.engine_version}): {why}{_placement(engine)}"))
+        self._why_engine = why
 
     def missing_download(self) -> Download | None:
         """The model, if `open` would download it."""
@@ -189,7 +222,7 @@ class FromModel:
         """Like `open`, for a plan. A plug-in's engine stays closed, because opening it may do anything."""
         if can_open and (not isinstance(self._model, ModelSource) or self._model.engine in ENGINES):
             return self.open(dry_run=True)
-        self.output = result_file(self._spec.output, self._chosen.run_name(self._name))
+        self.output = self._result_file()
         return contextlib.nullcontext()
 
     def check_without_generating(self, judging_settings: JSONObject, judging: Judging) -> None:
@@ -197,8 +230,8 @@ class FromModel:
         if not self._is_open:
             self.check(self.output)
             return
-        wanted = self._stored_settings({**self.settings(), **judging_settings}, judging)
-        check_resumable(self.output, wanted, self._spec, judging.problems)
+        wanted, others = self._stored_settings({**self.settings(), **judging_settings}, judging)
+        check_resumable(self.output, wanted, self._spec, judging.problems, others)
         self._warnings = self._solver.check(self._engine, partial(_workspaces, judging))
 
     def workload(self, problems: ProblemSet) -> Workload:
@@ -294,8 +327,8 @@ class FromModel:
         is_gguf = source.path is not None and source.path.suffix == ".gguf" and source.path.is_file()
         self._gguf_file = source.path if is_gguf else None
         self._size = info.size_bytes if self._gguf_file is None else gguf.file_size(self._gguf_file)
-        why = f"{source.engine} could not" if info.engine == source.otherwise else source.why or "asked for"
-        self._name_engine(engine, why)
+        has_fallen_back = info.engine == source.otherwise
+        self._why_engine = f"{source.engine} could not" if has_fallen_back else source.why or "asked for"
         return engine
 
     def settings(self) -> JSONObject:
@@ -306,7 +339,12 @@ class FromModel:
         return {"model": model, "sampling": sampling, "samples": spec.samples_each, **tries, **self._prompt_facts()}
 
     def _model_identity(self) -> JSONObject:
-        return {key: value for key, value in asdict(self._info).items() if key not in ("source", "size_bytes")}
+        info = {key: value for key, value in asdict(self._info).items() if key not in ("source", "size_bytes")}
+        return info | self._prompts_in_effect()
+
+    def _prompts_in_effect(self) -> JSONObject:
+        choice = prompt_choice(self._engine)
+        return {} if choice is None else {"prompt_style": choice.style.value, "thinking": choice.thinking}
 
     def _prompt_facts(self) -> JSONObject:
         agent = self._solver.agent
@@ -318,15 +356,25 @@ class FromModel:
 
     def open_store(self, settings: JSONObject, judging: Judging, on_verdict: OnVerdict) -> RunStore:
         """Create the stored run, or resume it."""
-        wanted = self._stored_settings(settings, judging)
-        return open_run(self.output, wanted, self._spec, judging.problems, on_verdict, self._listener)
+        wanted, others = self._stored_settings(settings, judging)
+        return open_run(self.output, wanted, self._spec, judging.problems, on_verdict, self._listener, others)
 
-    def _stored_settings(self, settings: JSONObject, judging: Judging) -> JSONObject:
-        wanted = identity.stored_settings(settings, judging.problems)
-        if self._gguf_file is not None and not self._spec.fresh:
-            with store_errors(self.output):
-                wanted = with_earlier_model_hash(wanted, RunFiles.of(self.output), self._gguf_file)
-        return wanted
+    def _stored_settings(self, settings: JSONObject, judging: Judging) -> tuple[JSONObject, tuple[str, ...]]:
+        """The run's identity, and how a server's weights differ from those of the stored run."""
+        wanted, files = identity.stored_settings(settings, judging.problems), RunFiles.of(self.output)
+        if isinstance(self._engine, ServesWeights):
+            wanted["model"] = {**wanted["model"], FINGERPRINT: self._engine.fingerprint()}
+        if self._spec.fresh:
+            return wanted, ()
+        others: tuple[str, ...] = ()
+        with store_errors(self.output):
+            if self._gguf_file is not None:
+                wanted = with_earlier_model_hash(wanted, files, self._gguf_file)
+            if FINGERPRINT in wanted["model"]:
+                others, self._weights_note = check_weights(files, wanted["model"][FINGERPRINT])
+        if self._spec.rejudge:  # that needs no model, so `work` refuses only if something is left to generate
+            self._other_weights, others = others, ()
+        return wanted, others
 
     @contextlib.contextmanager
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:
@@ -335,8 +383,15 @@ class FromModel:
         counts.already_generated = self._asked.count(store.judged_keys) + unjudged
         counts.to_generate = self.total - counts.already_generated
         counts.endings.update(ending for key, ending in store.endings.items() if self._asked.has(key))
+        if self._other_weights and (counts.to_generate or self._spec.most_tries > 1):
+            raise different_run(store.files, list(self._other_weights))
         if counts.to_generate or unjudged:
             store.ensure_writable()
+        if self.total and not counts.to_generate and self._spec.most_tries == 1:
+            self._listener(opening_notes.nothing_generated_note(store, self.total))
+        self._introduce()
+        if self._weights_note is not None:
+            self._listener(self._weights_note)
         self._announce(store, judging.problems)
         with contextlib.ExitStack() as stack:
             # also if the run ends early
@@ -369,13 +424,14 @@ class FromModel:
                 raise
             why = f"{self._engine.info.engine} did not start"
             self._change_engine(with_fallback(self._request, unfit), why)
+            self._listener(opening_notes.engine_note(self._engine, why))
             store.update_identity({**store.identity, "model": self._model_identity()})
             self._load(store)
             return
         self._is_loaded = True
         identity.add_load(store, placement, time.monotonic() - started)
         if placement != Placement():
-            self._listener(_placement_note(placement))
+            self._listener(opening_notes.placement_note(placement))
 
     def _open_solver(self, store: RunStore, judging: Judging, counts: Counts) -> AbstractContextManager[Sampler]:
         episodes = self._episode_plan(counts.to_generate)
@@ -440,6 +496,7 @@ class FromModel:
         return (
             asdict(self._info)
             | {"name": self._name, "size_bytes": self._size}
+            | self._prompts_in_effect()
             | {key: stored[key] for key in identity.GROWING if key in stored}
         )
 
@@ -452,18 +509,3 @@ class FromModel:
 
 def _workspaces(judging: Judging) -> AgentWorkspaces:
     return AgentWorkspaces(judging.tasks)
-
-
-def _placement_note(placement: Placement) -> Note:
-    """The note on a model that was meant for a GPU. It is a warning if the GPU has only a part of it."""
-    if placement.gpu_layers == placement.layers:
-        return Note(f"running on {placement}")
-    advice = "other programs may hold its memory, and a smaller model or context needs less"
-    return Note(f"WARNING: running on {placement}; what is not on the GPU is slower; {advice}", alarming=True)
-
-
-def _placement(opened: Engine | Sampler) -> str:
-    """The engine's device and context, as far as they are known, for the end of a line."""
-    engine = engine_plan(opened)
-    device = "" if engine.device is None else f"; device: {engine.device}"
-    return device if engine.context is None else f"{device}; context: {engine.context:,} tokens"

@@ -16,6 +16,7 @@ from typing import Any
 from halo_forge.events import Listener, Note
 from halo_forge.models.base import GGUF_ENGINES, Placement
 from halo_forge.problems.base import ProblemSet
+from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.sandbox.base import comparable_tier
 from halo_forge.store import RunStore
 from halo_forge.store.identity import differences
@@ -133,6 +134,8 @@ def generation_settings(settings: JSONObject) -> JSONObject:
         if model["engine"] in GGUF_ENGINES:  # `auto` changes to the other build once that has a GPU
             model["engine"] = GGUF_ENGINES[0]
     sampling = dict(as_object(settings.get("sampling")))
+    if sampling:
+        sampling["prompt_revision"] = prompt_revision_of(settings)
     if isinstance(shots := sampling.get("few_shot"), dict):
         sampling["few_shot"] = {name: value for name, value in shots.items() if name != "name"}
     return {"model": model, "sampling": sampling, "protocol": settings.get("protocol")}

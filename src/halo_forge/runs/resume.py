@@ -10,13 +10,14 @@ A run's *identity* is its stored settings (`halo_forge.runs.identity`). Three qu
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge.errors import JudgedDifferently, StoreError, pluralise
 from halo_forge.events import Listener, Note
 from halo_forge.problems import ProblemSet
+from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.runs import continuing
 from halo_forge.runs.earlier import EarlierProblems, earlier_problems
 from halo_forge.runs.identity import FORMAT, as_object, generation_settings, judging_differences
@@ -92,6 +93,16 @@ def check_resumable(
         resumed_identity(files, as_stored, resumption.reconcile)
 
 
+def stored_prompt_revision(outputs: Iterable[Path]) -> int | None:
+    """The revision of the prompts with which runs at these result files were started; ``None`` if none was."""
+    for output in outputs:
+        files = RunFiles.of(output)
+        with store_errors(output):
+            if (stored := read_identity(files)) is not None and not is_empty(files):
+                return prompt_revision_of(stored)
+    return None
+
+
 _Hashes = dict[str, dict[str, str]]
 """The hashes of a run's problems, as `halo_forge.runs.identity.problem_hashes` returns them."""
 
@@ -120,7 +131,7 @@ class _Resumption:
 
     def reconcile(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
         """The identity under which the run continues; see `halo_forge.store.identity.Reconcile`."""
-        if _is_empty(files):
+        if is_empty(files):
             return requested
         raises_limit = continuing.raises_limit(stored, self.spec)
         allowed = continuing.with_limit(stored, self.spec.max_steps) if raises_limit else stored
@@ -186,7 +197,7 @@ class _Resumption:
         return {kind: dict(as_object(as_object(stored.get("problems")).get(kind))) for kind in ("hashes", "prompts")}
 
 
-def _is_empty(files: RunFiles) -> bool:
+def is_empty(files: RunFiles) -> bool:
     """Whether a run ended before its first sample, for example because a server refused an option."""
     kept = (files.samples, files.generated, files.steps, files.result, files.trackers)
     return not any(path.exists() and path.stat().st_size for path in kept)

@@ -45,6 +45,7 @@ from halo_forge.runs.fields import (
 from halo_forge.sandbox.base import AUTO, SANDBOX_NAMES
 from halo_forge.types import Feedback, Limits, Prices, Problem, PromptStyle
 from halo_forge.verifiers.config import JudgeConfig
+from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 DEFAULT_SAMPLES = 20
 AGENT_MAX_TOKENS = 4096  # of one reply, which may have to write a whole file
@@ -177,6 +178,7 @@ class RunSettings(ScoreSettings):
     seed: int | None = None
     system_prompt: str | None = None
     prompt_style: StyleName = PromptStyle.AUTO
+    prompt_revision: Annotated[int | None, between(FIRST_PROMPT_REVISION, PROMPT_REVISION)] = None
     stop: Annotated[Sequence[str], parsed_by(several)] = ()
     few_shot: PathName | None = None
     n_few_shot: Annotated[int | None, allowed(lambda count: count >= 0, "give 0 (no examples) or more")] = None
@@ -333,7 +335,7 @@ class RunSpec(RunSettings):
             raise UserError("the model's function is async; give a plain one that returns the answer's text")
         of_engines = ("protocol", "sampling", "engine", "engine_option", "concurrency", *self._given_sampling())
         for name in self.given():
-            if name in of_engines and name != "system_prompt":
+            if name in of_engines and name not in ("system_prompt", "prompt_revision"):
                 raise UserError(f"{option(name)} cannot be applied to a model that is a function; leave it out")
 
     def _check_samples_each(self) -> None:

@@ -165,7 +165,7 @@ class SelfTest:
                 stages.append(event.title)
                 self.listener(event)
 
-        trainer = Trainer(1, self.cancel, TrainingProgress(on_event), lambda _: nullcontext())
+        trainer = Trainer(1, self.cancel, TrainingProgress(on_event), lambda _: nullcontext(), lambda: PromptStyle.COMPLETION)
         with waiting(self.listener, "training"):
             trainer.train(self.folder / "tiny", paths, _TRAINING)
         self._note_leftovers("the training", [])

@@ -6,6 +6,8 @@ like the problem itself.
 
 A protocol (`SamplingSettings.protocol`) brings its own wording. It may also prefill the start of a chat model's answer,
 which is then the last message, for the model to continue.
+
+The prompts of every released revision (`SamplingSettings.prompt_revision`) stay available, character for character.
 """
 
 from __future__ import annotations
@@ -15,10 +17,18 @@ from collections.abc import Iterable
 from halo_forge import thinking
 from halo_forge.models.base import SamplingSettings, sample_seed
 from halo_forge.models.messages import Message, Prompt
-from halo_forge.types import JSONObject, Language, Problem, PromptStyle, SampleForm
+from halo_forge.types import JSONObject, Language, Problem, PromptStyle
 
 # A function that a base model continues ends at the next unindented statement (Chen et al. 2021).
 _PYTHON_STOPS = ("\nclass", "\ndef", "\n#", "\nif", "\nprint", "\n@")
+_CLOSING_FENCE = "\n```"
+COMPLETE_CODE = (
+    "Complete the following {language} code. Answer with the whole code, the given part included, in one code block."
+    "\n\n{code}"
+)
+"""Asks a chat model to complete a code prompt in revision 1. Some models take it literally, and add nothing."""
+COMPLETE_FUNCTION = "Write a self-contained {language} solution to the following problem, in one code block.\n\n{code}"
+"""Asks the same since revision 2. It was chosen by measurement; see benchmarks/wordings.py."""
 
 
 def prompt_for(problem: Problem, settings: SamplingSettings) -> Prompt:
@@ -27,6 +37,7 @@ def prompt_for(problem: Problem, settings: SamplingSettings) -> Prompt:
         id=problem.id,
         messages=_conversation(problem, settings),
         text=completion_text(problem, settings),
+        ends_before_code=_ends_before_code(problem, settings),
         seed=sample_seed(settings.seed, problem, 0),
         sampling=problem.sampling,
         chat_stop=stop_sequences(problem, settings, PromptStyle.CHAT),
@@ -48,9 +59,10 @@ def _conversation(problem: Problem, settings: SamplingSettings) -> tuple[Message
     system_prompt = settings.of(problem).system_prompt
     messages = [] if system_prompt is None else [Message("system", system_prompt)]
     for shot in _shots(problem, settings):
-        messages += [Message("user", _task(shot)), Message("assistant", _fenced_solution(shot))]
+        messages += [Message("user", _task(shot, settings)), Message("assistant", _fenced_solution(shot))]
     protocol = settings.protocol
-    messages.append(Message("user", _task(problem) if protocol is None else protocol.fill(protocol.task, problem)))
+    task = _task(problem, settings) if protocol is None else protocol.fill(protocol.task, problem)
+    messages.append(Message("user", task))
     for turn in problem.history:
         messages += [Message("assistant", _without_thinking(turn.answer)), Message("user", turn.feedback)]
     if start := answer_start(problem, settings):
@@ -70,11 +82,26 @@ def completion_text(problem: Problem, settings: SamplingSettings) -> str:
         return settings.protocol.fill(settings.protocol.completion, problem)
     text = ""
     for shot in _shots(problem, settings):
-        solved = _solution(shot) if shot.prompt_is_code else f"{shot.prompt.rstrip()}\n\n{_fenced_solution(shot)}"
+        is_code = settings.takes_for_code(shot)
+        solved = _solution(shot) if is_code else f"{shot.prompt.rstrip()}\n\n{_fenced_solution(shot)}"
         text += f"{solved.rstrip()}\n\n"
-    if problem.prompt_is_code:
+    if settings.takes_for_code(problem):
         return text + problem.prompt
     return f"{text}{problem.prompt.rstrip()}\n\n```{problem.language.value}\n"
+
+
+def _ends_before_code(problem: Problem, settings: SamplingSettings) -> bool:
+    """Whether a code prompt ends with a space before a word, or with a line break inside a block."""
+    if settings.has_first_prompts or settings.protocol is not None or not problem.prompt_starts_program:
+        return False
+    code = problem.prompt.rstrip()
+    end, last_line = problem.prompt[len(code) :], code.rpartition("\n")[2]
+    if not end.endswith("\n"):
+        return bool(end)
+    if last_line.endswith((":", "{")):
+        return True
+    # After an indented line and an empty one, the block may as well be over.
+    return last_line[:1].isspace() and (end.count("\n") == 1 or problem.entry_point is not None)
 
 
 def longest_prompt(problems: Iterable[Problem], settings: SamplingSettings) -> int:
@@ -102,18 +129,18 @@ def stop_sequences(problem: Problem, settings: SamplingSettings, style: PromptSt
         return protocol.completion_stop if problem.prompt_is_code else protocol.words_stop
     if settings.stop or problem.stop:
         return settings.stop or problem.stop
-    if not problem.prompt_is_code:
-        return ("\n```",)  # closes the fence that `completion_text` opened
-    return _PYTHON_STOPS if problem.language is Language.PYTHON else ()
+    if not settings.takes_for_code(problem):
+        return (_CLOSING_FENCE,)  # of the fence that `completion_text` opened
+    stops = _PYTHON_STOPS if problem.language is Language.PYTHON else ()
+    return stops if settings.has_first_prompts else (*stops, _CLOSING_FENCE)
 
 
-def _task(problem: Problem) -> str:
-    if not problem.prompt_is_code:
+def _task(problem: Problem, settings: SamplingSettings) -> str:
+    if not settings.takes_for_code(problem):
         return problem.prompt
-    return (
-        f"Complete the following {problem.language.about.title} code. Answer with the whole code, the given part "
-        f"included, in one code block.\n\n```{problem.language.value}\n{problem.prompt.rstrip()}\n```"
-    )
+    wording = COMPLETE_CODE if settings.has_first_prompts else COMPLETE_FUNCTION
+    code = f"```{problem.language.value}\n{problem.prompt.rstrip()}\n```"
+    return wording.format(language=problem.language.about.title, code=code)
 
 
 def _without_thinking(text: str) -> str:

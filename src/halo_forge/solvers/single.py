@@ -66,7 +66,7 @@ class SingleTurn:
                 yield Request(prompt_for(request.problem, self.engine.settings), request.first_index, request.count)
 
         for reply in self.engine.reply(with_prompts(), cancel):
-            yield _as_sample(reply, problems[reply.prompt_id])
+            yield _as_sample(reply, problems[reply.prompt_id], self.engine.settings)
 
     def close(self) -> None:
         self.engine.close()
@@ -82,12 +82,12 @@ def _as_sampler(model: Engine | Sampler) -> Sampler:
     return model if isinstance(model, Sampler) else SingleTurn(model)
 
 
-def _as_sample(reply: Reply, problem: Problem) -> Sample:
+def _as_sample(reply: Reply, problem: Problem, settings: SamplingSettings) -> Sample:
     return Sample(
         problem_id=problem.id,
         index=reply.index,
         text=reply.text,
-        form=sample_form(problem, reply.style),
+        form=sample_form(problem, reply.style, settings),
         finish_reason=reply.finish_reason,
         token_ids=reply.token_ids,
         seed=reply.seed,

@@ -18,9 +18,11 @@ from halo_forge.errors import ModelError
 from halo_forge.models.gguf import read_header
 from halo_forge.models.llamacpp.build import RunningModel
 from halo_forge.models.llamacpp.library import PROBE, LoadedModel
+from halo_forge.models.llamacpp.options import LlamaOptions
+from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.messages import Message, Prompt
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.types import PromptStyle
+from halo_forge.types import JSONObject, PromptStyle
 
 _CONTEXT = 256  # tokens; hardly anything is generated
 _SHOWN = 40  # characters of each side of a difference
@@ -64,14 +66,18 @@ def accepted_conversations(model: PromptTokenizer) -> Iterator[tuple[str, Prompt
 
 def compare_prompts(gguf: Path, model: PromptTokenizer) -> PromptComparison:
     """Compare a file's tokenizer, chat template and end tokens with those of `model`."""
-    has_template = read_header(gguf).has_chat_template
+    header = read_header(gguf)
+    prompts = GgufPrompts(gguf, header, LlamaOptions(), model.settings)
     with closing(LoadedModel(gguf, _CONTEXT, 1)) as file:
         differences = []
         if [token for token, _ in file.tokenize(PROBE)] != model.encode_answer(PROBE):
             differences.append("tokenizer: the file splits a text into other tokens than the model")
-        if (found := _prompt_difference(file, model, has_template)) is not None:
+        if (found := _prompt_difference(file, model, header.has_chat_template, prompts.variables)) is not None:
             differences.append(f"chat template: {found}")
         remarks: list[str] = []
+        if header.has_chat_template and model.can_chat and prompts.choice.style is not model.style:
+            what = f"the file gets {prompts.choice.style} prompts by default, and the model {model.style} prompts"
+            remarks.append(f"prompt style: {what}; run the file with --prompt-style {model.style}")
         for token in sorted(model.eos_token_ids):
             if not _ends_at(file, token):
                 what = f"end token: the model stops at {model.token_text(token)!r}, and the file does not"
@@ -80,16 +86,18 @@ def compare_prompts(gguf: Path, model: PromptTokenizer) -> PromptComparison:
     return PromptComparison(tuple(differences), tuple(remarks), "".join(map(model.token_text, added)))
 
 
-def _prompt_difference(file: RunningModel, model: PromptTokenizer, has_template: bool) -> str | None:
+def _prompt_difference(
+    file: RunningModel, model: PromptTokenizer, has_template: bool, variables: JSONObject
+) -> str | None:
     if model.style is not PromptStyle.CHAT:
-        if has_template:
+        if has_template and not model.can_chat:
             return "the file has one, and the model has none"
         return _difference(model, model.encode_text("def f():"), _tokens(file, "def f():"), file, "a text")
     if not has_template:
         return "the model has one, and the file has none"
     for name, prompt in accepted_conversations(model):
         try:
-            text = file.render(prompt.message_dicts(), model.settings.template_arguments, name)
+            text = file.render(prompt.message_dicts(), variables, name)
         except ModelError as error:
             return f"in the file, {error}"
         if (found := _difference(model, model.encode(prompt), _tokens(file, text), file, name)) is not None:

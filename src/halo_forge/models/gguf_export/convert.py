@@ -8,10 +8,12 @@ from pathlib import Path
 
 from halo_forge._util.cache import free_bytes
 from halo_forge.errors import ModelError
+from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import Checkpoint, short_name, weight_bytes
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf, has_own_output_layer
+from halo_forge.models.prompt_style import record_style
 from halo_forge.store import files
 
 _LOSSLESS = {"bfloat16": "bf16", "float16": "f16", "float32": "f32"}  # torch's type -> the GGUF type that holds it
@@ -83,10 +85,12 @@ def _check_room(folder: Path, needed: float) -> None:
 
 def _merged(weights: Checkpoint, dtype: str, directory: Path) -> Path:
     """Save the model in `directory` as plain safetensors, with its adapters merged in float32."""
-    from halo_forge.models.transformers.load import load, read_tokenizer, tokenizer_place
+    from halo_forge.models.transformers.load import load, read_prompt_tokenizer, read_tokenizer, tokenizer_place
 
     load(weights, "cpu", dtype).save_pretrained(directory)
     read_tokenizer(weights).save_pretrained(directory)
+    if weights.adapters:  # merged weights no longer show that they are fine-tuned
+        record_style(directory, read_prompt_tokenizer(weights, SamplingSettings(), weights.top).style)
     for place in (weights.base, tokenizer_place(weights)):  # transformers does not save it, and the converter needs it
         if (sentencepiece := place / "tokenizer.model").is_file():
             (directory / sentencepiece.name).write_bytes(sentencepiece.read_bytes())

@@ -27,6 +27,7 @@ from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, 
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter, Vocabulary, add_tokenizer
 from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.llamacpp import same_tokens
+from halo_forge.models.prompt_style import GGUF_STYLE_KEY, trained_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 
 Array = np.ndarray[Any, Any]
@@ -87,9 +88,10 @@ def write_known_model(directory: Path, gguf: Path, file_type: str) -> None:
 def _write_checked(directory: Path, target: Path, file_type: str, tokenizer_from: Path | None) -> None:
     from halo_forge.models.transformers.load import read_config, read_ends, read_tokenizer
 
-    config, tokenizer = read_config(Checkpoint(directory)), read_tokenizer(Checkpoint(directory))
+    weights = Checkpoint(directory)
+    config, tokenizer = read_config(weights), read_tokenizer(weights)
     check_supported(directory, config)
-    prompts = PromptTokenizer(tokenizer, read_ends(Checkpoint(directory)), SamplingSettings(), str(directory))
+    prompts = PromptTokenizer(tokenizer, read_ends(weights), SamplingSettings(), str(directory), weights)
     try:
         _write(directory, target, file_type, config, tokenizer_from or Vocabulary.of(tokenizer, prompts.eos_token_id))
     except (ModelError, OSError):
@@ -156,6 +158,8 @@ def _add_settings(writer: Any, directory: Path, file_type: str, config: Any) -> 
     width = getattr(config, "head_dim", None) or config.hidden_size // config.num_attention_heads
     writer.add_type("model")
     writer.add_name(short_name(directory))
+    if (style := trained_style(Checkpoint(directory))) is not None:
+        writer.add_string(GGUF_STYLE_KEY, style.value)
     writer.add_file_type(gguf.LlamaFileType[FILE_TYPES[file_type]])
     writer.add_quantization_version(gguf.GGML_QUANT_VERSION)
     writer.add_vocab_size(config.vocab_size)

@@ -40,14 +40,16 @@ from typing import Any
 
 from halo_forge import thinking
 from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused
-from halo_forge.models import prompting
+from halo_forge.models import prompting, token_healing
 from halo_forge.models.base import OFF, Capabilities, ModelInfo, Placement, SamplingSettings, split_requests
 from halo_forge.models.gguf import file_size, read_header, sha256_of
 from halo_forge.models.llamacpp import library
 from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, used_gpus
 from halo_forge.models.llamacpp.options import LlamaOptions
+from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.llamacpp.stream import Stream
 from halo_forge.models.messages import Prompt, Reply, Request, Tool
+from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.request_pool import ThreadRequestPool
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import JSONObject, PromptStyle
@@ -98,8 +100,8 @@ class LlamaCppEngine:
         if gpus and options.kv_unified is None and not settings.reuses_prompts and options.context is None:
             self._options = replace(options, kv_unified=True)
         self._slots = options.slots or _slots(options.cache_bytes(self._context, header), file_size(path), gpus)
-        chats = header.has_chat_template or options.chat_template is not None
-        self._style = prompting.style_of(settings, PromptStyle.CHAT if chats else PromptStyle.COMPLETION)
+        self._prompts = GgufPrompts(path, header, options, settings)
+        self._style = self._prompts.choice.style
         backend = f"[{gpus[0].backend}]" if gpus else ""
         self.capabilities = Capabilities(self._slots, self._context, _TOOL_ADVICE, polls=True)
         self.info = ModelInfo(
@@ -116,6 +118,11 @@ class LlamaCppEngine:
         self._parser_knows_think = False
         self._turn_ends: list[str] = []  # that llama.cpp does not know
         self._has_checked_tools = False
+        self._joins_indentation = False
+
+    @property
+    def prompt_choice(self) -> PromptChoice:
+        return self._prompts.choice
 
     def load_model(self, cancel: threading.Event) -> Placement:
         if self._model is None:
@@ -149,13 +156,16 @@ class LlamaCppEngine:
             prompting.check_switches(self.settings, model.render, self.info.name)
             self._mark_tokens = _mark_tokens(model)
             if self._style is PromptStyle.CHAT:
-                self._turn_ends = _unknown_turn_ends(model, self.settings.template_arguments)
+                self._turn_ends = _unknown_turn_ends(model, self._prompts.variables)
+                self._prompts.warn_of_other_rendering(model)
+            else:
+                self._joins_indentation = token_healing.joins_indentation(lambda text: len(model.tokenize(text)))
             if (
                 self._build.is_pinned
                 and self.settings.think_budget is not None
                 and thinking.THINK.end in self._template
             ):
-                self._parser_knows_think = _parser_sees_opening(model, self.settings.template_arguments)
+                self._parser_knows_think = _parser_sees_opening(model, self._prompts.variables)
             on_failure.pop_all()
         return model
 
@@ -163,7 +173,7 @@ class LlamaCppEngine:
         if not self.settings.offers_tools or self._has_checked_tools:
             return
         messages, tools = [{"role": "user", "content": "?"}], {"tools": [_TEST_TOOL.as_dict()]}
-        if _TEST_TOOL.description not in model.render(messages, self.settings.template_arguments, "a tool", tools):
+        if _TEST_TOOL.description not in model.render(messages, self._prompts.variables, "a tool", tools):
             raise NoToolCalls(f"the chat template of {self.info.name} ignores tools")
         self._has_checked_tools = True
 
@@ -194,7 +204,14 @@ class LlamaCppEngine:
         stopped: Callable[[], bool],
     ) -> None:
         """Generate the samples of one request, and pass each to `deliver`. This is a `request_pool.AnswerRequest`."""
-        prompt = request.prompt
+        asked = prompt = request.prompt
+        if self._style is PromptStyle.COMPLETION:
+            prompt = token_healing.healed(asked, joins=self._joins_indentation)
+            request = replace(request, prompt=prompt)
+
+        def deliver_restored(reply: Reply) -> None:
+            deliver(token_healing.restored(reply, asked, prompt))
+
         try:
             prompt_fields, opened = self._prompt_fields(model, prompt)
         except TemplateRefused as error:
@@ -203,7 +220,7 @@ class LlamaCppEngine:
                 deliver(refusal)
             return
         body = self._body(request) | prompt_fields
-        stream = Stream(request, self._style, deliver, opened, self._own_stops(prompt))
+        stream = Stream(request, self._style, deliver_restored, opened, self._own_stops(prompt))
         caught: list[Exception] = []
         in_prefill = self.on_processors and not self.settings.reuses_prompts
         if not in_prefill:
@@ -254,9 +271,9 @@ class LlamaCppEngine:
         if self._style is PromptStyle.COMPLETION:
             return {"prompt": prompt.text}, ""
         messages, tools = prompt.message_dicts(), prompt.tool_fields()
-        chat = {"messages": messages, "chat_template_kwargs": settings.template_arguments, **tools}
+        chat = {"messages": messages, "chat_template_kwargs": self._prompts.variables, **tools}
         # Also where llama.cpp renders the chat itself, because only here is an error known to be the template's.
-        text = model.render(messages, settings.template_arguments, f"problem '{prompt.id}'", tools)
+        text = model.render(messages, self._prompts.variables, f"problem '{prompt.id}'", tools)
         if tools:  # only the chat parser finds tool calls
             limit = {} if settings.think_budget is None else {"thinking_budget_tokens": settings.think_budget}
             return {**chat, **limit, "reasoning_format": "deepseek"}, ""

@@ -16,7 +16,7 @@ from pathlib import PurePath
 
 from halo_forge import thinking
 from halo_forge.errors import ModelError, NoToolCalls
-from halo_forge.models import prompting
+from halo_forge.models import prompting, token_healing
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Message, Prompt, Reply, Request
 from halo_forge.models.openai import servers
@@ -73,6 +73,8 @@ class Asker:
         self.checks = AnswerChecks(form.model, settings, client.base)
         self._throttle = Throttle(concurrency)
         self.needs_context = form.model.kind is OLLAMA
+        self._joins_indentation: bool | None = None
+        self._testing_tokenizer = asyncio.Lock()
 
     async def answer(self, request: Request) -> list[Reply]:
         """Get all samples of one request from the server, with retries.
@@ -91,7 +93,31 @@ class Asker:
             form, choices = self.format, [choice] * request.count
         else:
             await self._learn(request.prompt, form, choices[0])
-        return [self._reply(request, offset, choice, form) for offset, choice in enumerate(choices)]
+        sent = self._as_sent(request, form)
+        replies = (self._reply(sent, offset, choice, form) for offset, choice in enumerate(choices))
+        return [token_healing.restored(reply, request.prompt, sent.prompt) for reply in replies]
+
+    def _as_sent(self, request: Request, form: RequestFormat) -> Request:
+        if form.style is PromptStyle.CHAT:
+            return request
+        return replace(request, prompt=token_healing.healed(request.prompt, joins=bool(self._joins_indentation)))
+
+    async def _test_tokenizer(self, request: Request, form: RequestFormat, test: RefusalTest) -> None:
+        """Find out once whether the model's tokenizer joins a line break with the indentation after it.
+
+        Few servers have a route to their tokenizer, but nearly all count the tokens of a prompt.
+        """
+        if form.style is PromptStyle.CHAT or not token_healing.depends_on_tokenizer(request.prompt):
+            return
+        async with self._testing_tokenizer:
+            if self._joins_indentation is not None:
+                return
+            counts = []
+            for text in token_healing.PROBES:
+                probe = Request(replace(request.prompt, text=text, ends_before_code=False), request.first_index)
+                (choice,) = await self._send(probe, form, form.fewest_tokens, test)
+                counts.append(choice.usage.prompt)
+            self._joins_indentation = bool(counts[0]) and counts[0] == counts[1]
 
     async def _until_answered(self, request: Request) -> tuple[RequestFormat, list[Choice]]:
         """The format that the server accepted, and its answers. Raises `NoAnswer` or `Refused` if it gave none."""
@@ -102,7 +128,8 @@ class Asker:
             try:
                 async with self._throttle.slot() as width:
                     form = self.format
-                    choices = await self._within_context(request, form, test)
+                    await self._test_tokenizer(request, form, test)
+                    choices = await self._within_context(self._as_sent(request, form), form, test)
             except RequestRejected as rejected:
                 if self._adapt(prompt, form, rejected):
                     continue

@@ -9,8 +9,8 @@ module decides whether failures concern single samples or the whole run.
 
 Limits: no server guarantees that a sample is independent of the other requests that it processes, so
 `ModelInfo.deterministic` is false. ``Sample.seed`` is ``None`` if the server accepts no seed. Servers other than
-llama-server, vLLM and SGLang apply their own top-k and penalties. The interface does not say whether a model is a chat
-model, so every model is treated as one unless the server reports that it has no chat template.
+llama-server, vLLM and SGLang apply their own top-k and penalties. `prompts` says what is known of whether a model is a
+chat model.
 """
 
 from __future__ import annotations
@@ -33,12 +33,15 @@ from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.openai import servers
 from halo_forge.models.openai.address import Address
 from halo_forge.models.openai.asking import Asker
+from halo_forge.models.openai.fingerprint import take_fingerprint
 from halo_forge.models.openai.http import RetryPolicy, ServerClient
 from halo_forge.models.openai.kinds import OLLAMA, OTHER, Api, ServedModel
+from halo_forge.models.openai.prompts import ServedPrompts, find_prompts
 from halo_forge.models.openai.request_format import RequestFormat
+from halo_forge.models.prompt_style import WITHOUT_TEMPLATE, PromptChoice
 from halo_forge.models.prompting import style_of
 from halo_forge.models.request_pool import AsyncRequestPool, EventLoopThread
-from halo_forge.types import PromptStyle
+from halo_forge.types import JSONObject, PromptStyle
 
 T = TypeVar("T")
 
@@ -80,8 +83,15 @@ class OpenAIEngine:
         if retry is None:
             retry = RetryPolicy(_BASE_TIMEOUT_S + _TIMEOUT_PER_TOKEN_S * answer)
             retry = replace(retry, max_outage_s=_OUTAGE_WITH_OTHERS_S) if has_others else retry
-        find = partial(servers.find_served_model, address=address, style=style, dry_run=dry_run)
-        model = _ask_with_short_retries(address, key, find)
+
+        async def find(client: ServerClient) -> tuple[ServedModel, ServedPrompts]:
+            found = await servers.find_served_model(client, address, style, dry_run=dry_run)
+            return found, await find_prompts(client, found, settings)
+
+        model, prompts = _ask_with_short_retries(address, key, find)
+        model = replace(model, switches_thinking_off=prompts.switches_thinking_off)
+        self._choice, style = prompts.choice, prompts.choice.style
+        self._dry_run = dry_run
         self.settings = servers.accepted_settings(settings, style, model)
         form = _first_format(model, style, address, settings)
         form.chosen(self.settings)  # raises for settings that the server is known to ignore
@@ -112,6 +122,16 @@ class OpenAIEngine:
     def close(self) -> None:
         if not self._loop.loop.is_closed():
             self._loop.close(self._client.close())
+
+    @property
+    def prompt_choice(self) -> PromptChoice:
+        """The prompts in use. A server may say only in reply to the first request that it has no chat template."""
+        return self._choice if self._asker.format.style is self._choice.style else WITHOUT_TEMPLATE
+
+    def fingerprint(self) -> JSONObject:
+        """See `halo_forge.models.base.ServesWeights`."""
+        taken = take_fingerprint(self._client, self._asker.format.model, may_generate=not self._dry_run)
+        return self._loop.start(taken).result()
 
     @property
     def omitted_settings(self) -> tuple[str, ...]:

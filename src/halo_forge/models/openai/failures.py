@@ -93,6 +93,11 @@ class RequestRejected(Exception):
         return self.param == field or re.search(rf"\b{re.escape(field)}\b", self._own_words) is not None
 
     @property
+    def lacks_chat_template(self) -> bool:
+        """Whether the server refuses a chat because its model is a base model."""
+        return self.status in (400, 422) and "chat template" in self.message.lower()
+
+    @property
     def is_about_context(self) -> bool:
         """Whether the server's context was too small, either for this request or for all concurrent ones together."""
         return self.status in (400, 413, 422, 500, 502) and _CONTEXT.search(self._searched_text) is not None

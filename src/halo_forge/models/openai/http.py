@@ -113,7 +113,7 @@ class ServerClient:
         self._streams = 0  # answers that are arriving
         self._key = key
         self._warned_at = -math.inf
-        self._is_local = address.is_local
+        self.is_local = address.is_local
         self._tls = _tls_context(trust_env=not address.is_local)
         # One client for each concurrent request: a shared connection pool checks every connection on each request.
         # With 128 open connections that took 7 ms of CPU time a request, against 1.5 ms this way.
@@ -188,11 +188,16 @@ class ServerClient:
         """Send a GET request, with retries, and return the JSON object of the reply. See `request`."""
         return await self.request(url, None, about, _ObjectReader, as_anthropic=as_anthropic)
 
-    async def look_up(self, url: str, body: JSONObject | None = None) -> JSONObject:
-        """Get the JSON object at a URL that the server may not have. Tries once, and returns ``{}`` on failure."""
+    async def look_up(self, url: str, body: JSONObject | None = None, *, raises: bool = False) -> JSONObject:
+        """Get the JSON object at a URL that the server may not have. Tries once, and returns ``{}`` on failure.
+
+        With `raises`, a rejection raises `RequestRejected` instead.
+        """
         try:
             return await self._send(url, body, self._headers(), _ObjectReader())
-        except (RequestRejected, TransientError):
+        except (RequestRejected, TransientError) as failure:
+            if raises and isinstance(failure, RequestRejected):
+                raise
             return {}
 
     async def close(self) -> None:
@@ -267,7 +272,7 @@ class ServerClient:
         return httpx.AsyncClient(
             timeout=httpx.Timeout(None, connect=_CONNECT_S),
             verify=self._tls,
-            trust_env=not self._is_local,  # proxies are not meant for servers on this machine
+            trust_env=not self.is_local,  # proxies are not meant for servers on this machine
         )
 
 

@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
+from pathlib import Path
+
+from halo_forge.models.chat_template import ChatTemplate
 
 FEW_TOKENS = 16  # some models refuse a lower limit
 
@@ -102,3 +105,7 @@ class ServedModel:
     ollama_version: tuple[int, ...] | None = None
     is_openrouter: bool = False
     slots: int | None = None  # how many conversations the server keeps in its cache, if it says so
+    template: ChatTemplate | None = None  # `chat_template`, with the special tokens that it may print
+    file: Path | None = None  # the GGUF file of a llama-server on this machine
+    facts: Mapping[str, object] = field(default_factory=dict)  # what the server lists about the weights themselves
+    switches_thinking_off: bool = False  # see `halo_forge.models.openai.prompts.ServedPrompts`

@@ -180,7 +180,7 @@ def without_rejected(
     if rejected.status not in (400, 422):
         return None
     may_be_base_model = settings.prompt_style is PromptStyle.AUTO and not is_chat
-    if "chat template" in message and form.api is Api.CHAT and may_be_base_model:
+    if rejected.lacks_chat_template and form.api is Api.CHAT and may_be_base_model:
         # a base model, so no chat request has succeeded and no sample exists yet
         return RequestFormat.of(form.model, prompting.style_of(settings, PromptStyle.COMPLETION))
     if rejected.is_about_context or rejected.is_cut_in_thought or rejected.is_about_policy:

@@ -10,15 +10,19 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
 from halo_forge.errors import EngineError, ModelError, did_you_mean
 from halo_forge.models.base import SamplingSettings
+from halo_forge.models.chat_template import ChatTemplate
+from halo_forge.models.gguf import file_size
 from halo_forge.models.openai.address import API_KEY, Address
 from halo_forge.models.openai.failures import RequestRejected, count_in
 from halo_forge.models.openai.http import ANTHROPIC_HOST, ServerClient
@@ -35,6 +39,8 @@ _NO_VALID_KEY, _PAYMENT_REQUIRED = 401, 402
 _ANSWER_ANY_NAME = (LLAMACPP.owned_by, "organization_owner", "koboldcpp")  # the second is LM Studio
 # The keys of a listed model that show the kind of server.
 _SERVER_KEYS = ("id", "owned_by", "type", "display_name", "top_provider")
+_WEIGHT_FACTS = ("n_params", "n_vocab", "size")  # that llama-server lists
+_MAX_HEADER_BYTES = 32 * 2**20  # of a GGUF file, with its vocabulary
 _OPENROUTER_HOST = "openrouter.ai"
 _OLLAMA_FREES_ITS_SLOT = (0, 33)  # the first version that does so after an error of its parser
 _UNLOAD_POLLS, _UNLOAD_POLL_S = 100, 0.1
@@ -163,6 +169,8 @@ async def _described(client: ServerClient, card: Mapping[str, Any], cards: Seque
     aliases |= {other["id"] for other in cards if card.get("root") and other.get("root") == card["root"]}
     props = await _props(client, name) if kind is LLAMACPP else {}
     template = props.get("chat_template")
+    tokens = {name: str(props.get(name) or "") for name in ("bos_token", "eos_token")}
+    facts = {name: count for name in _WEIGHT_FACTS if (count := count_in(card.get("meta"), name))}
     is_anthropics_card = owner is None and card.get("type") == "model" and "display_name" in card
     return ServedModel(
         name,
@@ -176,7 +184,24 @@ async def _described(client: ServerClient, card: Mapping[str, Any], cards: Seque
         is_anthropic=is_anthropics_card or client.host == ANTHROPIC_HOST,
         is_openrouter="top_provider" in card or f".{client.host}".endswith(f".{_OPENROUTER_HOST}"),
         slots=count_in(props, "total_slots") or None,
+        template=ChatTemplate(template, **tokens) if isinstance(template, str) else None,
+        file=_local_file(props.get("model_path"), facts.get("size")) if client.is_local else None,
+        facts=facts,
     )
+
+
+def _local_file(path: object, tensor_bytes: int | None) -> Path | None:
+    """The file that a llama-server on this machine names, if this process sees one of the right size there.
+
+    The server may have another working directory, or run in a container.
+    """
+    if not isinstance(path, str) or tensor_bytes is None or not os.path.isfile(path) or not os.access(path, os.R_OK):
+        return None
+    try:
+        header_bytes = file_size(Path(path)) - tensor_bytes
+    except (ModelError, OSError):
+        return None
+    return Path(path) if 0 <= header_bytes <= _MAX_HEADER_BYTES else None
 
 
 async def _props(client: ServerClient, model: str | None) -> JSONObject:

@@ -16,10 +16,12 @@ from contextlib import suppress
 from dataclasses import replace
 
 from halo_forge.errors import EngineError, ModelError, first_line
-from halo_forge.models.base import Capabilities, Engine, capabilities, omitted_settings, split_requests
+from halo_forge.models.base import Capabilities, Engine, ServesWeights, capabilities, omitted_settings, split_requests
 from halo_forge.models.messages import NOTHING_YET, Reply, Request
 from halo_forge.models.openai.address import Address
-from halo_forge.types import SampleKey
+from halo_forge.models.openai.fingerprint import Match, compare_fingerprints
+from halo_forge.models.prompt_style import PromptChoice, prompt_choice
+from halo_forge.types import JSONObject, SampleKey
 
 _log = logging.getLogger(__name__)
 
@@ -50,6 +52,19 @@ class SeveralServers:
         self._engines = engines
         self.settings = engines[0].settings
         self.info = replace(first, source=", ".join(engine.info.source for engine in engines))
+
+    @property
+    def prompt_choice(self) -> PromptChoice | None:
+        return prompt_choice(self._engines[0])
+
+    def fingerprint(self) -> JSONObject:
+        """The first server's fingerprint. Raises `ModelError` if another server has other weights."""
+        first, *others = (one.fingerprint() if isinstance(one, ServesWeights) else {} for one in self._engines)
+        for engine, other in zip(self._engines[1:], others, strict=True):
+            if (finding := compare_fingerprints(first, other)).match is Match.OTHER:
+                sources = f"{engine.info.source} has other weights than {self._engines[0].info.source}"
+                raise ModelError(f"the servers differ: {sources} ({finding.observed})")
+        return first
 
     @property
     def omitted_settings(self) -> tuple[str, ...]:

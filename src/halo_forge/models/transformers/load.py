@@ -57,7 +57,7 @@ def read_config(weights: Checkpoint) -> Any:
 
 def read_prompt_tokenizer(weights: Checkpoint, settings: SamplingSettings, path: Path) -> PromptTokenizer:
     """The tokenizer for prompts and answers. `path` names the model in error messages."""
-    return PromptTokenizer(read_tokenizer(weights), read_ends(weights), settings, str(path))
+    return PromptTokenizer(read_tokenizer(weights), read_ends(weights), settings, str(path), weights)
 
 
 def tokenizer_place(weights: Checkpoint) -> Path:

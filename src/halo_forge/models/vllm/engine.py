@@ -107,6 +107,7 @@ class VllmEngine:
         self._path = path
         self.settings = settings
         self.tokenizer = read_prompt_tokenizer(weights, settings, path)
+        self.prompt_choice = self.tokenizer.prompt_choice
         engine_version = f"{_vllm_version()}, torch {torch.__version__}, {device} {dtype}{shown(given)}"
         self.info = weights.info(path, name, source, "vllm", engine_version)
         self._process: VllmProcess | None = None
@@ -210,7 +211,7 @@ class _VllmRequestPool(RequestPool):
         if len(prompt) >= self._engine.context:
             self._done.put(self._tokenizer.to_reply(request, prompt, (), "", FinishReason.CONTEXT))
             return
-        self._ask(request, prompt, request.prompt.stop(self._tokenizer.style))
+        self._ask(request, prompt, self._tokenizer.stops(request.prompt))
 
     def _ask(self, request: Request, prompt: list[int], stops: tuple[str, ...]) -> None:
         request_id = next(self._engine.request_ids)
@@ -244,7 +245,7 @@ class _VllmRequestPool(RequestPool):
         if message["finish"] not in ("stop", "length"):  # the text is cut short, and not by the model
             return EngineError(f"vLLM ended a sample of problem '{request.prompt.id}' with '{message['finish']}'")
         ids, stopped = message["ids"], message["finish"] == "stop"
-        tokenizer, stops = self._tokenizer, request.prompt.stop(self._tokenizer.style)
+        tokenizer, stops = self._tokenizer, self._tokenizer.stops(request.prompt)
         has_eos = stopped and ids[-1] in tokenizer.eos_token_ids
         if stopped and not has_eos and thinking.is_thinking_still(tokenizer.whole_text(prompt, ids)):
             self._ask(request, prompt, ())

@@ -103,7 +103,7 @@ class PythonVerifier:
         if isinstance(code, Refusal):
             return verdict.build(code.outcome, compiled=False, detail=code.detail)
         if problem.test_style not in _SUITES:
-            return self._judge_program(problem(problem, sample, code), verdict)
+            return self._judge_program(problem, problem.program_of(code, sample.form), verdict)
         judge = self._judge_test_by_test if problem.limit_per_test else self._judge_suite
         return judge(problem, sample.form, code, verdict)
 

@@ -1,0 +1,101 @@
+"""Renders a chat template as transformers does, without importing it, and finds out what a template does by default.
+
+llama.cpp has a Jinja of its own, and sets variables that transformers leaves undefined. The authors of a template test
+it with transformers, so that rendering is the reference for every engine.
+
+Limits: conversations with tools are not rendered here.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import datetime
+from functools import cached_property
+from typing import Any, NoReturn
+
+from halo_forge.models.base import SamplingSettings
+from halo_forge.types import JSONObject
+
+QUESTION: list[JSONObject] = [{"role": "user", "content": "a question"}]
+OTHER_RENDERING = "%s renders the chat template differently from transformers, which may change the score: %s"
+_ANSWER = "an answer"
+_SHOWN = 40  # characters of each side of a difference
+
+Render = Callable[[JSONObject], str | None]
+"""The template's variables -> the prompt for `QUESTION`; ``None`` if the template raises an error."""
+
+
+class ChatTemplate:
+    """A Jinja chat template. It is third-party code, so it runs in Jinja's sandbox, and may fail in any way."""
+
+    def __init__(self, source: str, *, bos_token: str = "", eos_token: str = "") -> None:
+        self._source = source
+        self._tokens = {"bos_token": bos_token, "eos_token": eos_token}
+
+    def question(self, variables: JSONObject) -> str | None:
+        """A `Render`."""
+        return self._render(QUESTION, {**variables, "add_generation_prompt": True})
+
+    def after_answer(self) -> str:
+        """The text with which the template ends an answer, without the white space around it; may be empty."""
+        text = self._render([*QUESTION, {"role": "assistant", "content": _ANSWER}], {"add_generation_prompt": False})
+        return text.rpartition(_ANSWER)[2].strip() if text is not None and _ANSWER in text else ""
+
+    def difference(self, variables: JSONObject, rendered: str) -> str | None:
+        """How another program's prompt for `QUESTION` differs from the reference; ``None`` if it does not."""
+        reference = self.question(variables)
+        if reference is None:
+            return None
+        # llama.cpp takes this token out of the text if its tokenizer adds it.
+        ours, theirs = (text.removeprefix(self._tokens["bos_token"]) for text in (reference, rendered))
+        if ours == theirs:
+            return None
+        at = next((at for at, pair in enumerate(zip(ours, theirs, strict=False)) if pair[0] != pair[1]), None)
+        at = min(len(ours), len(theirs)) if at is None else at
+        return f"after {at} equal characters, it has {theirs[at : at + _SHOWN]!r} for {ours[at : at + _SHOWN]!r}"
+
+    def _render(self, messages: list[JSONObject], variables: JSONObject) -> str | None:
+        try:
+            return str(self._compiled.render(messages=messages, tools=None, documents=None, **self._tokens | variables))
+        except Exception:
+            return None
+
+    @cached_property
+    def _compiled(self) -> Any:
+        from jinja2 import nodes
+        from jinja2.ext import Extension
+        from jinja2.parser import Parser
+        from jinja2.sandbox import ImmutableSandboxedEnvironment
+
+        class Generation(Extension):
+            """``{% generation %}`` marks the text that a trainer learns, and renders as its content."""
+
+            tags = {"generation"}  # noqa: RUF012  # Jinja's own attribute
+
+            def parse(self, parser: Parser) -> nodes.Node:
+                next(parser.stream)
+                return nodes.Scope(parser.parse_statements(("name:endgeneration",), drop_needle=True))
+
+        environment = ImmutableSandboxedEnvironment(
+            trim_blocks=True, lstrip_blocks=True, extensions=[Generation, "jinja2.ext.loopcontrols"]
+        )
+        environment.filters["tojson"] = lambda value, **options: json.dumps(value, **{"ensure_ascii": False} | options)
+        environment.globals |= {"raise_exception": _refuse, "strftime_now": lambda form: datetime.now().strftime(form)}
+        return environment.from_string(self._source)
+
+
+def _refuse(message: str) -> NoReturn:
+    raise ValueError(message)
+
+
+def thinking_in_effect(settings: SamplingSettings, render: Render) -> bool | None:
+    """Whether thinking is on: as the user chose, or else by default. ``None`` if the template has no such switch."""
+    if settings.thinking is not None:
+        return settings.thinking
+    default = render(settings.template_arguments)
+    on, off = (render(replace(settings, thinking=value).template_arguments) for value in (True, False))
+    if default is None or on == off or default not in (on, off):
+        return None
+    return default == on

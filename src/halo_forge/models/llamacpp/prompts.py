@@ -1,0 +1,58 @@
+"""Gives a GGUF file the prompts that transformers gives the same weights, and warns where llama.cpp cannot."""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from halo_forge.errors import TemplateRefused
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.chat_template import OTHER_RENDERING, QUESTION, thinking_in_effect
+from halo_forge.models.gguf import GGUFHeader
+from halo_forge.models.llamacpp.build import RunningModel
+from halo_forge.models.llamacpp.options import LlamaOptions
+from halo_forge.models.prompt_style import WITH_TEMPLATE, WITHOUT_TEMPLATE, choose, gguf_evidence, gguf_template
+from halo_forge.types import PromptStyle
+
+_log = logging.getLogger(__name__)
+
+
+class GgufPrompts:
+    """How a GGUF file is prompted.
+
+    Attributes:
+        variables: for the chat template. llama.cpp switches thinking on unless it is told otherwise, so they include
+            the template's own default.
+    """
+
+    def __init__(self, path: Path, header: GGUFHeader, options: LlamaOptions, settings: SamplingSettings) -> None:
+        self._settings = settings
+        self._template = gguf_template(header, options.template or header.chat_template or "")
+        if options.chat_template is not None:  # whoever gives a template wants it used
+            choice = choose(settings, WITH_TEMPLATE, lambda: WITH_TEMPLATE)
+        else:
+            by_template = WITH_TEMPLATE if header.has_chat_template else WITHOUT_TEMPLATE
+            choice = choose(settings, by_template, partial(gguf_evidence, path, header, self._template))
+        thinking = thinking_in_effect(settings, self._template.question) if choice.style is PromptStyle.CHAT else None
+        if settings.has_first_prompts and settings.thinking is None and thinking is not None:
+            self.variables, thinking = settings.template_arguments, self._thinks_in_llama_cpp()
+        else:
+            self.variables = replace(settings, thinking=thinking).template_arguments
+        self.choice = replace(choice, thinking=thinking)
+
+    def _thinks_in_llama_cpp(self) -> bool | None:
+        """Whether thinking is on if the request does not say, so that llama.cpp sets ``enable_thinking`` itself."""
+        return thinking_in_effect(
+            self._settings, lambda given: self._template.question({"enable_thinking": True} | given)
+        )
+
+    def warn_of_other_rendering(self, model: RunningModel) -> None:
+        """Warn if the loaded model renders a question differently from transformers."""
+        try:
+            rendered = model.render(QUESTION, self.variables, "a question")
+        except TemplateRefused:  # the first prompt will say why
+            return
+        if (difference := self._template.difference(self._settings.template_arguments, rendered)) is not None:
+            _log.warning(OTHER_RENDERING, "llama.cpp", difference)

@@ -1,0 +1,180 @@
+"""Chooses between chat and completion prompts, by the same evidence for a directory and for a GGUF file.
+
+A chat template does not make a chat model: Qwen's base models ship one that they were never trained on. Such a model
+does not name the template's end-of-turn token as an end. Some fine-tuned chat models don't either, so the weights
+decide: a token that a model has never seen has nearly the same row in the output layer as the other unused tokens.
+
+Limits: LoRA leaves that row alone. A base model with a merged chat adapter is recognised only if it names the token,
+or comes with its trainer's files.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from halo_forge.errors import ModelError
+from halo_forge.models import gguf, prompting
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.chat_template import ChatTemplate
+from halo_forge.models.directories import STYLE_FILE, Checkpoint
+from halo_forge.types import PromptStyle
+
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
+
+STYLE_KEY = "prompt_style"  # in `STYLE_FILE`
+GGUF_STYLE_KEY = "halo_forge.prompt_style"
+_TRAINER_FILES = ("training_args.bin", "trainer_state.json")  # that transformers' Trainer leaves beside a model
+_OUTPUT_LAYERS = ("lm_head.weight", "embed_tokens.weight", "tok_embeddings.weight", "wte.weight")  # first found counts
+_STORED_AS = {"F32": "<f4", "F16": "<f2", "BF16": "<u2"}  # numpy has no bfloat16
+_MAX_COMPARED_ROWS = 512
+# The distance to the nearest other special token, relative to the row's length. It is 0.01 and 0.07 for SmolLM2's
+# base models, and 0.14 and 0.16 for the chat models that were trained from them.
+_UNTRAINED_WITHIN = 0.1
+
+
+@dataclass(frozen=True, slots=True)
+class PromptChoice:
+    """How a model is prompted. An engine states it in its optional attribute ``prompt_choice``.
+
+    Attributes:
+        reason: completes "chat prompts, because …".
+        thinking: whether the chat template's switch for thinking is on; ``None`` if it has none, or that is not known.
+        warning: why these prompts may not suit the model, with a remedy.
+    """
+
+    style: PromptStyle
+    reason: str
+    thinking: bool | None = None
+    warning: str | None = None
+
+
+WITH_TEMPLATE = PromptChoice(PromptStyle.CHAT, "the model has a chat template")
+WITHOUT_TEMPLATE = PromptChoice(PromptStyle.COMPLETION, "the model has no chat template")
+
+
+def prompt_choice(engine: object) -> PromptChoice | None:
+    """How an engine prompts its model; ``None`` if it does not say."""
+    return getattr(engine, "prompt_choice", None)
+
+
+def choose(settings: SamplingSettings, by_template: PromptChoice, evidence: Callable[[], PromptChoice]) -> PromptChoice:
+    """The prompts for a model. The user's choice comes first.
+
+    Args:
+        by_template: the choice of other harnesses and of version 1.0, which only ask whether there is a template.
+        evidence: finds the choice that suits a model with a template. It may read weights.
+
+    Raises:
+        ModelError: an option needs chat prompts, and the model has no template.
+    """
+    style = prompting.style_of(settings, by_template.style)
+    protocol = settings.protocol
+    if settings.prompt_style is not PromptStyle.AUTO:
+        is_protocols = protocol is not None and protocol.prompt_style is style
+        return PromptChoice(style, "the protocol has them" if is_protocols else "--prompt-style asks for them")
+    if style is PromptStyle.COMPLETION or (found := evidence()).style is style:
+        return by_template
+    if (option := prompting.option_for_chat(settings)) is not None:
+        reason, advice = f"{option} needs them", "a chat model would do better"
+    elif protocol is not None or settings.has_first_prompts:
+        by = "revision 1" if protocol is None else f"--protocol {protocol.name}"
+        reason, advice = f"{by} gives them to every model with a chat template", "try --prompt-style completion"
+    else:
+        return found
+    return PromptChoice(style, reason, warning=f"chat prompts may not suit this model: {found.reason}; {advice}")
+
+
+def gguf_template(header: gguf.GGUFHeader, source: str) -> ChatTemplate:
+    """The chat template `source`, with the special tokens of a GGUF file."""
+    texts = {number: text for text, number in header.special_tokens.items()}
+    bos, eos = (texts.get(header.values.get(f"tokenizer.ggml.{name}_token_id", -1), "") for name in ("bos", "eos"))
+    return ChatTemplate(source, bos_token=bos, eos_token=eos)
+
+
+def gguf_evidence(path: Path, header: gguf.GGUFHeader, template: ChatTemplate) -> PromptChoice:
+    """The prompts that suit a GGUF file that has this template."""
+    if (trained := header.values.get(GGUF_STYLE_KEY)) in (PromptStyle.CHAT, PromptStyle.COMPLETION):
+        return _as_trained(PromptStyle(trained))
+    after = template.after_answer()
+    turn_end = max((text for text in header.special_tokens if text and after.startswith(text)), key=len, default=None)
+    if turn_end is None or turn_end in header.end_tokens:
+        return WITH_TEMPLATE
+    tokens = _compared_tokens(header.special_tokens[turn_end], header.special_tokens.values())
+    return _by_weights(turn_end, gguf.output_rows(path, tokens))
+
+
+def directory_evidence(
+    weights: Checkpoint, unnamed_end: tuple[int, str] | None, special: Iterable[int]
+) -> PromptChoice:
+    """The prompts that suit a model's directory that has a chat template.
+
+    Args:
+        unnamed_end: the id and the text of the template's end-of-turn token, if the model does not name it as an end.
+        special: the ids of the tokenizer's special tokens.
+    """
+    if (trained := trained_style(weights)) is not None:
+        return _as_trained(trained)
+    is_fine_tuned = bool(weights.adapters) or any((weights.base / name).is_file() for name in _TRAINER_FILES)
+    if unnamed_end is None or is_fine_tuned:
+        return WITH_TEMPLATE
+    token, text = unnamed_end
+    return _by_weights(text, _output_rows(weights.base, _compared_tokens(token, special)))
+
+
+def trained_style(weights: Checkpoint) -> PromptStyle | None:
+    """The prompts with which halo-forge has trained a model; ``None`` for any other model."""
+    file = weights.top / STYLE_FILE
+    try:
+        style = PromptStyle(json.loads(file.read_bytes())[STYLE_KEY])
+    except FileNotFoundError:
+        return None
+    except (OSError, ValueError, LookupError, TypeError) as error:
+        raise ModelError(f"{file} cannot be read ({error}); copy it again, or delete it") from error
+    return None if style is PromptStyle.AUTO else style
+
+
+def record_style(directory: Path, style: PromptStyle) -> None:
+    """Store with a model or an adapter which prompts it needs."""
+    (directory / STYLE_FILE).write_text(json.dumps({STYLE_KEY: style.value}) + "\n")
+
+
+def _as_trained(style: PromptStyle) -> PromptChoice:
+    return PromptChoice(style, f"the model was trained with {style} prompts")
+
+
+def _compared_tokens(turn_end: int, special: Iterable[int]) -> list[int]:
+    return [turn_end, *sorted(set(special) - {turn_end})[:_MAX_COMPARED_ROWS]]
+
+
+def _by_weights(turn_end: str, rows: NDArray[Any] | None) -> PromptChoice:
+    """The choice by the output layer's rows: first that of the token `turn_end`, and then those of other tokens."""
+    import numpy as np
+
+    if rows is None or not any(
+        np.linalg.norm(rows[1:] - rows[0], axis=1) <= _UNTRAINED_WITHIN * np.linalg.norm(rows[0])
+    ):
+        return WITH_TEMPLATE
+    return PromptChoice(PromptStyle.COMPLETION, f"it is a base model, which has not learned its template's {turn_end}")
+
+
+def _output_rows(directory: Path, tokens: Sequence[int]) -> NDArray[Any] | None:
+    """The rows of some tokens in a directory's output layer; ``None`` unless it is in plain safetensors."""
+    import numpy as np
+    from gguf.utility import SafetensorsLocal
+
+    try:
+        files = sorted(directory.glob("*.safetensors"))
+        tensors = {name: tensor for file in files for name, tensor in SafetensorsLocal(file).tensors.items()}
+        layer = next((tensors[name] for ending in _OUTPUT_LAYERS for name in tensors if name.endswith(ending)), None)
+        if layer is None or layer.dtype not in _STORED_AS:
+            return None
+        rows = layer.mmap_bytes().view(_STORED_AS[layer.dtype]).reshape(layer.shape)[list(tokens)]
+    except (OSError, ValueError, IndexError):  # loading the model will say what is wrong with the files
+        return None
+    as_floats = (rows.astype(np.uint32) << 16).view(np.float32) if layer.dtype == "BF16" else rows
+    return np.asarray(as_floats, dtype=np.float32)

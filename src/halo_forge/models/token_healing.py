@@ -1,0 +1,61 @@
+"""Ends a base model's prompt where its tokenizer lets it continue ("token healing").
+
+Tokenizers join a space with the word after it, and some join a line break with the indentation after it. A model that
+gets such white space as a token of its own concludes that no word, or no indented line, follows: after the last line
+break of a HumanEval prompt, SmolLM2 and StarCoder start the next function. Other tokenizers join the line break with
+the text before it, and their models need it. So the tokenizer decides what is held back, and the model writes that
+white space itself.
+
+Limits: only white space is held back, and the model is not forced to write it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from halo_forge.models.messages import Prompt, Reply
+from halo_forge.models.prompting import truncate_at_stop
+from halo_forge.types import FinishReason
+
+PROBES = ("x\n", "x\n   ")
+"""Two texts that have equally many tokens if the tokenizer joins a line break with the indentation after it."""
+_INDENTATION = "    "
+
+
+def depends_on_tokenizer(prompt: Prompt) -> bool:
+    """Whether `healed` has to know the tokenizer for this prompt."""
+    return prompt.ends_before_code and prompt.text.endswith("\n")
+
+
+def joins_indentation(count_tokens: Callable[[str], int]) -> bool:
+    """Whether a tokenizer makes one token of a line break and the indentation after it."""
+    return len(set(map(count_tokens, PROBES))) == 1
+
+
+def healed(prompt: Prompt, *, joins: bool) -> Prompt:
+    """The completion prompt to send. `joins` is the result of `joins_indentation` for the model."""
+    if not prompt.ends_before_code or (depends_on_tokenizer(prompt) and not joins):
+        return prompt
+    text = prompt.text.rstrip() if depends_on_tokenizer(prompt) else prompt.text[:-1]
+    # These would end the answer while the model still writes what was held back. `restored` applies them instead.
+    start = prompt.text[len(text) :] + _INDENTATION
+    stops = tuple(stop for stop in prompt.completion_stop if stop not in start)
+    return replace(prompt, text=text, completion_stop=stops, ends_before_code=False)
+
+
+def held_back(prompt: Prompt, sent: Prompt) -> str:
+    """The white space at the end of `prompt` that the `healed` prompt `sent` lacks."""
+    return prompt.text[len(sent.text) :]
+
+
+def restored(reply: Reply, prompt: Prompt, sent: Prompt) -> Reply:
+    """The reply to the `healed` prompt `sent`, as a continuation of `prompt`."""
+    if sent is prompt:
+        return reply
+    rewritten = held_back(prompt, sent)
+    while not reply.text.startswith(rewritten):
+        rewritten = rewritten[:-1]
+    text = reply.text.removeprefix(rewritten)
+    cut = truncate_at_stop(text, prompt.completion_stop)
+    return replace(reply, text=text) if cut is None else replace(reply, text=cut, finish_reason=FinishReason.STOP)

@@ -1,0 +1,139 @@
+"""Recognises answers that show a wrong prompt or wrong settings rather than the model's skill, and names remedies.
+
+Every model writes a few of these. `halo_forge.results.caveats` reports a fault only if many samples have it. The checks
+run on every failed sample of a result, so they are cheap patterns, and in doubt they find nothing.
+"""
+
+from __future__ import annotations
+
+import re
+from enum import StrEnum
+
+from halo_forge.answers.extract.completions import is_chat_answer
+from halo_forge.languages import Language
+from halo_forge.result import Result
+from halo_forge.results.revisions import prompt_revision_of
+from halo_forge.solvers.prompts import COMPLETE_CODE, COMPLETE_FUNCTION
+from halo_forge.types import FinishReason, Outcome, Problem, PromptStyle, Sample, SampleForm, Verdict
+from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
+
+
+class AnswerFault(StrEnum):
+    """What is wrong with an answer. The values are kinds of caveat."""
+
+    EMPTY = "empty_answers"
+    REPEATS_PROMPT = "repeated_prompt"
+    NO_BODY = "no_body"
+    LOOPS = "looping_answers"
+    CHAT_AS_COMPLETION = "chat_as_completion"
+
+
+MIN_SAMPLES, MIN_SHARE = 3, 0.1  # that must have a fault before it is reported
+DESCRIPTIONS = {
+    AnswerFault.EMPTY: "are empty",
+    AnswerFault.REPEATS_PROMPT: "repeat the question instead of answering it",
+    AnswerFault.NO_BODY: "leave the function without a body",
+    AnswerFault.LOOPS: "repeat themselves until they are cut off",
+    AnswerFault.CHAT_AS_COMPLETION: "are chat answers and not completions, so their code blocks were judged",
+}
+"""Each completes "5 of 16 samples …"."""
+
+_ANSWERED = (FinishReason.STOP, FinishReason.LENGTH, FinishReason.UNKNOWN)
+_WITHOUT_PROGRAM = (Outcome.NO_CODE, Outcome.COMPILE_ERROR)
+_QUOTED_CHARACTERS = 40  # of the question, with which an answer that repeats it starts
+_INSTRUCTIONS = tuple(wording.partition("{")[0] for wording in (COMPLETE_CODE, COMPLETE_FUNCTION))
+_LOOP_UNIT, _LOOP_REPEATS, _LOOP_WINDOW = 50, 4, 3000  # the last characters, how often they occur, and within how many
+_NUMBER = re.compile(r"\d+")  # a loop may count
+_MAX_DEFINITIONS = 10  # that are looked at in one answer
+
+# What may stand in a body that does nothing: a docstring, comments and placeholders.
+_PYTHON_NOTHING = (
+    r"(?:\s+|#[^\n]*|[rR]?(?P<quote>\"{3}|'{3})(?s:.*?)(?P=quote)|pass\b|\.\.\.|raise NotImplementedError[^\n]*)*+"
+)
+_BRACES_NOTHING = r"(?:\s+|//[^\n]*|/\*(?s:.*?)\*/|\.\.\.)*+"
+_EMPTY_BODY = {
+    True: re.compile(rf"{_PYTHON_NOTHING}(?:\Z|```|(?<=\n)\S)"),
+    False: re.compile(rf"{_BRACES_NOTHING}(?:\Z|```|\}})"),
+}
+"""Whether the language is Python -> the rest of a function that has no body."""
+_SIGNATURE = {
+    True: re.compile(r"\s*\([^\"#]{0,1000}?\)[^:\n]{0,200}:"),  # (a, b) -> int:
+    False: re.compile(r"\s*\([^;{}]{0,1000}\)[^;{}\n]{0,200}\s*\{"),  # (int a) const {
+}
+
+
+def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault | None:
+    """The fault of a judged sample; ``None`` if it has none of them."""
+    text = sample.text
+    if sample.episode is not None or sample.finish_reason not in _ANSWERED:
+        return None
+    if sample.form is SampleForm.COMPLETION and is_chat_answer(text):
+        return AnswerFault.CHAT_AS_COMPLETION
+    if verdict.passed:
+        return None
+    if not text or text.isspace():
+        is_of_the_prompt = sample.form is not SampleForm.PATCH and not sample.reasoning
+        return AnswerFault.EMPTY if is_of_the_prompt else None
+    if _repeats_question(problem, text, verdict):
+        return AnswerFault.REPEATS_PROMPT
+    if sample.finish_reason is FinishReason.LENGTH:
+        return AnswerFault.LOOPS if _ends_in_a_loop(text) else None
+    return AnswerFault.NO_BODY if _lacks_body(problem, sample) else None
+
+
+def _repeats_question(problem: Problem, text: str, verdict: Verdict) -> bool:
+    start = text[: 2 * _QUOTED_CHARACTERS].lstrip()
+    if problem.prompt_starts_program:  # it is normal to repeat the code, but not the instruction around it
+        return start.startswith(_INSTRUCTIONS)
+    question = problem.prompt[: 2 * _QUOTED_CHARACTERS].strip()[:_QUOTED_CHARACTERS]
+    return verdict.outcome in _WITHOUT_PROGRAM and bool(question) and start.startswith(question)
+
+
+def _ends_in_a_loop(text: str) -> bool:
+    end = _NUMBER.sub("0", text[-_LOOP_WINDOW:])
+    return end.count(end[-_LOOP_UNIT:]) >= _LOOP_REPEATS
+
+
+def _lacks_body(problem: Problem, sample: Sample) -> bool:
+    """Whether a completion is a body that does nothing, or an answer defines the tested function only in that way."""
+    text, is_python = sample.text, problem.language is Language.PYTHON
+    if problem.language is Language.BASH:
+        return False
+    starts = [0] if sample.form is SampleForm.COMPLETION else []
+    if problem.entry_point is not None:
+        name = f"def {problem.entry_point}" if is_python else f" {problem.entry_point}"
+        position = 0
+        for _ in range(_MAX_DEFINITIONS):
+            if (position := text.find(name, position)) < 0:
+                break
+            position += len(name)
+            if (signature := _SIGNATURE[is_python].match(text, position)) is not None:
+                starts.append(signature.end())
+    return bool(starts) and all(_EMPTY_BODY[is_python].match(text, start) for start in starts)
+
+
+def remedy(fault: AnswerFault, result: Result) -> str:
+    """What to do about a fault that many of a result's samples have."""
+    if "sampling" not in result.run:
+        if fault is AnswerFault.CHAT_AS_COMPLETION:
+            return "other harnesses would append them to the prompt, so store them under the key 'solution'"
+        return "check the prompts with which they were generated, or let benchmark run generate them"
+    gets_completions = result.setting("model", "prompt_style") == PromptStyle.COMPLETION
+    protocol = result.setting("protocol", "name")
+    if fault is AnswerFault.CHAT_AS_COMPLETION:
+        return "if this is a chat model, give --prompt-style chat"
+    if fault is AnswerFault.LOOPS:
+        penalty = "--repetition-penalty 1.1 ends most loops, and a higher token limit does not"
+        return (
+            penalty if gets_completions else f"if this is a base model, give --prompt-style completion; else {penalty}"
+        )
+    depends_on_wording = fault is AnswerFault.NO_BODY or (fault is AnswerFault.EMPTY and gets_completions)
+    if depends_on_wording and protocol is not None:
+        return f"the prompt of --protocol {protocol} may not suit this model; measure it without that option too"
+    if depends_on_wording and prompt_revision_of(result.run) == FIRST_PROMPT_REVISION:
+        return f"the prompts of revision 1 are known to cause that; give --prompt-revision {PROMPT_REVISION}"
+    if gets_completions:
+        return "if this is a chat model, give --prompt-style chat"
+    if fault is AnswerFault.NO_BODY:
+        return "--prompt-style completion lets the model continue the function itself"
+    return "if this is a base model, give --prompt-style completion"

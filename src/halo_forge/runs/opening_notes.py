@@ -1,0 +1,62 @@
+"""Words the first lines of a run from a model: its engine, its prompts, and whether it generates anything."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import datetime
+
+from halo_forge.errors import pluralise
+from halo_forge.events import Note
+from halo_forge.models.base import Engine, Placement, Sampler, SamplingSettings
+from halo_forge.models.preview import engine_plan
+from halo_forge.models.prompt_style import PromptChoice
+from halo_forge.store import RunStore
+from halo_forge.version import PROMPT_REVISION
+
+NOTHING_GENERATED = "nothing is generated"
+
+
+def engine_note(opened: Engine | Sampler, why: str) -> Note:
+    """The engine and the reason for it, with its device and context as far as they are known."""
+    engine = engine_plan(opened)
+    device = "" if engine.device is None else f"; device: {engine.device}"
+    context = "" if engine.context is None else f"; context: {engine.context:,} tokens"
+    return Note(f"engine {opened.info.engine} ({opened.info.engine_version}): {why}{device}{context}")
+
+
+def prompt_notes(
+    choice: PromptChoice | None, settings: SamplingSettings, *, is_stored_revision: bool
+) -> Iterator[Note]:
+    """The prompts and the reason for them. `choice` is ``None`` if the engine does not say."""
+    if choice is not None:
+        thinking = ""
+        if choice.thinking is not None:
+            by = "by default" if settings.thinking is None else "as asked"
+            thinking = f"; thinking is {'on' if choice.thinking else 'off'} {by}"
+        yield Note(f"prompts: {choice.style}, because {choice.reason}{thinking}")
+        if choice.warning is not None:
+            yield Note(f"WARNING: {choice.warning}", alarming=True)
+    if is_stored_revision:
+        yield kept_revision_note(settings.prompt_revision)
+
+
+def kept_revision_note(revision: int) -> Note:
+    """Says that stored work keeps the earlier prompts with which it was started."""
+    return Note(f"note: the stored run keeps revision {revision} of the prompts; --fresh gives {PROMPT_REVISION}")
+
+
+def nothing_generated_note(store: RunStore, samples: int) -> Note:
+    """Says that all samples come from the stored run, so that nobody takes its score for a new measurement."""
+    first = next(iter(store.read_judged()), None) or next(iter(store.waiting()), None)
+    started = None if first is None else first.times.generated_at
+    date = datetime.fromtimestamp(store.files.run.stat().st_mtime if started is None else started)
+    stored = f"the stored run of {date:%Y-%m-%d %H:%M} has {pluralise(samples, 'sample')} already"
+    return Note(f"{NOTHING_GENERATED}: {stored}; to ask the model again, add --fresh")
+
+
+def placement_note(placement: Placement) -> Note:
+    """The note on a model that was meant for a GPU. It is a warning if the GPU has only a part of it."""
+    if placement.gpu_layers == placement.layers:
+        return Note(f"running on {placement}")
+    advice = "other programs may hold its memory, and a smaller model or context needs less"
+    return Note(f"WARNING: running on {placement}; what is not on the GPU is slower; {advice}", alarming=True)
