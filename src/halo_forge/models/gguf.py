@@ -1,30 +1,38 @@
 """Read the header of a GGUF file, for what has to be known about a model before it is loaded.
 
-Only single values are read. Arrays are skipped, so that a large vocabulary costs no time; the full reader of the
-``gguf`` package takes seconds on the same file. Format, versions 2 and 3:
-https://github.com/ggml-org/ggml/blob/master/docs/gguf.md
+The full reader of the ``gguf`` package takes seconds on a large vocabulary, so the header is parsed here. Of the
+weights, only single rows are read. Format, versions 2 and 3: https://github.com/ggml-org/ggml/blob/master/docs/gguf.md
 """
 
 from __future__ import annotations
 
-import glob
 import hashlib
+import math
+import os
 import re
 import struct
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, TYPE_CHECKING, Any
 
 from halo_forge._util.cache import file_sha256
 from halo_forge.errors import ModelError
 
+if TYPE_CHECKING:
+    import numpy as np
+    from numpy.typing import NDArray
+
 _UINT32, _STRING, _ARRAY, _UINT64 = 4, 8, 9, 10
-_FORMATS = {0: "<B", 1: "<b", 2: "<H", 3: "<h", 4: "<I", 5: "<i", 6: "<f", 7: "<?", 10: "<Q", 11: "<q", 12: "<d"}
+_FORMATS = {0: "B", 1: "b", 2: "H", 3: "h", 4: "I", 5: "i", 6: "f", 7: "?", 10: "Q", 11: "q", 12: "d"}
 _LONGEST_STRING = 64 * 1024 * 1024
+_ALIGNMENT = 32  # of the tensors' data, unless the file states another
 _PLAIN_FLOATS = (0, 1)  # of llama.cpp's `llama_ftype`
+_SPECIAL_TYPES = (3, 4)  # CONTROL and USER_DEFINED of llama.cpp's `llama_token_type`
+_END_KEYS = ("tokenizer.ggml.eos_token_id", "tokenizer.ggml.eot_token_id", "tokenizer.ggml.eom_token_id")
 _SAMPLING = "general.sampling."
-_CACHE_BYTES = 2  # bytes per cached value: llama.cpp stores keys and values as 16-bit floats
+_SPLIT = re.compile(r"(.*)-\d{5}-of-(?!00000)(\d{5})\.gguf")
+_COPY_AGAIN = "download or copy it again"
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,9 +43,12 @@ class GGUFHeader:
     context_length: int | None  # the context that it was trained for, in tokens; `None` if the file does not say
     layers: int  # that llama.cpp can put on a GPU, including the output layer
     chat_template: str | None  # `None` for a base model
-    cache_bytes_per_token: int  # size of the keys and values, all layers together (an upper bound if layers differ)
     has_plain_floats: bool  # whether most weights are float32 or float16
     sampling: Mapping[str, Any]  # its own sampling settings, under llama.cpp's names
+    end_tokens: tuple[str, ...]  # the texts of the tokens EOS, EOT and EOM that the file names, without repeats
+    special_tokens: Mapping[str, int]  # text -> id, of all control tokens and user-defined tokens
+    values: Mapping[str, Any]  # every value that is not an array, by its full key
+    arrays: Mapping[str, Sequence[Any]]  # those of the architecture, such as the heads of each layer, by their full key
 
     @property
     def has_chat_template(self) -> bool:
@@ -45,85 +56,194 @@ class GGUFHeader:
         return self.chat_template is not None
 
 
-def _parts(path: Path) -> list[Path]:
-    """A GGUF file, with its other parts if it is split (``x-00001-of-00003.gguf``)."""
-    split = re.fullmatch(r"(.*)-\d{5}(-of-\d{5}\.gguf)", path.name)
-    return [path] if split is None else sorted(path.parent.glob(f"{glob.escape(split[1])}-?????{split[2]}"))
+@dataclass(frozen=True, slots=True)
+class _Tensor:
+    shape: Sequence[int]  # the length of a row comes first
+    ggml_type: int
+    offset: int  # from the start of all tensors' data
+
+    def bytes_of(self, numbers: int) -> int:
+        """The size of so many of its numbers; 0 for a type that is newer than the ``gguf`` package."""
+        from gguf import GGML_QUANT_SIZES
+
+        sizes: Mapping[Any, tuple[int, int]] = GGML_QUANT_SIZES
+        block_numbers, block_bytes = sizes.get(self.ggml_type, (1, 0))
+        return numbers // block_numbers * block_bytes
+
+
+@dataclass(frozen=True, slots=True)
+class _Part:
+    """The header of one file. A split model has its values in the first part, and its tensors in any."""
+
+    path: Path
+    values: dict[str, Any]  # an array is a sequence, whose strings are not decoded
+    tensors: dict[str, _Tensor]
+    data_start: int
+
+
+def part_names(name: str) -> list[str]:
+    """The names of all parts of a split file such as ``x-00001-of-00003.gguf``; otherwise just `name`."""
+    split = _SPLIT.fullmatch(name)
+    if split is None:
+        return [name]
+    return [f"{split[1]}-{number:05}-of-{split[2]}.gguf" for number in range(1, int(split[2]) + 1)]
+
+
+def _part_paths(path: Path) -> list[Path]:
+    parts = [path.parent / name for name in part_names(path.name)]
+    missing = [part for part in parts if not part.exists()]
+    if missing and path.exists():
+        raise ModelError(f"{path} is split into {len(parts)} parts, and {missing[0].name} is missing; {_COPY_AGAIN}")
+    return parts
 
 
 def file_size(path: Path) -> int:
     """The size of a GGUF model in bytes, summed over all parts if the file is split."""
-    return sum(part.stat().st_size for part in _parts(path))
+    return sum(part.stat().st_size for part in _part_paths(path))
 
 
 def sha256_of(path: Path) -> str:
     """The SHA-256 of a GGUF file. For a split file it covers all parts, because the first may hold no weights."""
-    hashes = [file_sha256(part) for part in _parts(path)]
+    hashes = [file_sha256(part) for part in _part_paths(path)]
     return hashes[0] if len(hashes) == 1 else hashlib.sha256("\n".join(hashes).encode()).hexdigest()
 
 
 def read_header(path: Path) -> GGUFHeader:
-    try:
-        with path.open("rb") as file:
-            values = _read_values(file)
-            architecture = str(values["general.architecture"])
-    except OSError as error:
-        raise ModelError(f"{path}: {error.strerror}") from error
-    except (ValueError, KeyError, struct.error, EOFError) as error:
-        raise ModelError(f"{path} is not a readable GGUF file ({error}); give the path of a .gguf model") from error
+    """Raises `ModelError` if the file or one of its parts is missing, cut off, or not in this format."""
+    first, *_ = (_read_part(part) for part in _part_paths(path))
+    if first.path != path:
+        raise ModelError(f"{path} is a later part of a split file; give the first part, {first.path.name}")
+    arrays = {key: value for key, value in first.values.items() if isinstance(value, tuple)}
+    values = {key: value for key, value in first.values.items() if key not in arrays}
+    if (architecture := values.get("general.architecture")) is None:
+        raise _unreadable(path, "it names no architecture")
 
     def number(name: str, default: int) -> int:
         value = values.get(f"{architecture}.{name}", default)
         return value if isinstance(value, int) else default
 
-    heads = number("attention.head_count", 1)
-    width = number("embedding_length", 0) // max(heads, 1)
-    size = number("attention.key_length", width) + number("attention.value_length", width)
+    tokens, types = (arrays.get(f"tokenizer.ggml.{name}", ()) for name in ("tokens", "token_type"))
+    end_ids = [values[key] for key in _END_KEYS if values.get(key, -1) in range(len(tokens))]
+    special_ids = [token for token, kind in enumerate(types[: len(tokens)]) if kind in _SPECIAL_TYPES]
     context = number("context_length", 0)
     return GGUFHeader(
-        architecture=architecture,
+        architecture=str(architecture),
         context_length=context if context > 0 else None,
         layers=number("block_count", 1) + 1,
         chat_template=values.get("tokenizer.chat_template"),
-        cache_bytes_per_token=number("block_count", 1) * number("attention.head_count_kv", heads) * size * _CACHE_BYTES,
         has_plain_floats=values.get("general.file_type", 0) in _PLAIN_FLOATS,
         sampling={name.removeprefix(_SAMPLING): value for name, value in values.items() if name.startswith(_SAMPLING)},
+        end_tokens=tuple(_text(tokens[token]) for token in dict.fromkeys(end_ids)),
+        special_tokens={_text(tokens[token]): token for token in special_ids},
+        values=values,
+        arrays={key: array for key, array in arrays.items() if key.startswith(f"{architecture}.")},
     )
 
 
-def _read_values(file: IO[bytes]) -> dict[str, Any]:
-    """Every value of the header that is not an array."""
-    if file.read(4) != b"GGUF":
-        raise ValueError("it does not begin with GGUF")
-    version, _tensors, count = (_read(file, kind) for kind in (_UINT32, _UINT64, _UINT64))
-    if version not in (2, 3):
-        raise ValueError(f"version {version}")
-    values = {}
-    for _ in range(count):
-        name = _read(file, _STRING)
-        value = _read(file, _read(file, _UINT32))
-        if value is not None:
-            values[name] = value
-    return values
+def output_rows(path: Path, ids: Sequence[int]) -> NDArray[np.float32] | None:
+    """The output layer's row for each of these token ids; it is the token's embedding if the two are tied.
+
+    Returns:
+        ``None`` if the file has no such rows, or if the ``gguf`` package cannot dequantise their type.
+    """
+    import numpy as np
+    from gguf import GGMLQuantizationType, dequantize
+
+    parts = {name: part for part in map(_read_part, _part_paths(path)) for name in part.tensors}
+    name = "output.weight" if "output.weight" in parts else "token_embd.weight"
+    if name not in parts:
+        return None
+    part, tensor = parts[name], parts[name].tensors[name]
+    width, row_bytes = tensor.shape[0], tensor.bytes_of(tensor.shape[0])
+    if not row_bytes or not all(0 <= token < tensor.shape[-1] for token in ids):
+        return None
+    rows = np.empty((len(ids), width), np.float32)
+    with part.path.open("rb") as file:
+        for position, token in enumerate(ids):
+            file.seek(part.data_start + tensor.offset + token * row_bytes)
+            packed = np.frombuffer(file.read(row_bytes), np.uint8)
+            try:
+                rows[position] = dequantize(packed, GGMLQuantizationType(tensor.ggml_type))
+            except NotImplementedError:
+                return None
+    return rows
 
 
-def _read(file: IO[bytes], kind: int) -> Any:
-    """The next value; ``None`` for an array, which is skipped."""
-    if kind == _STRING:
-        length = _read(file, _UINT64)
+def _unreadable(path: Path, why: object) -> ModelError:
+    return ModelError(f"{path} is not a readable GGUF file ({why}); give the path of a .gguf model")
+
+
+def _read_part(path: Path) -> _Part:
+    """Read one file's header, and check that the file is long enough for its tensors."""
+    try:
+        with path.open("rb") as file:
+            parser = _Parser(file)
+            part = parser.header(path)
+    except OSError as error:
+        raise ModelError(f"{path}: {error.strerror}") from error
+    except EOFError:
+        raise ModelError(f"{path} is cut off: it ends within its header; {_COPY_AGAIN}") from None
+    except (ValueError, TypeError, RecursionError) as error:
+        raise _unreadable(path, error) from error
+    ends = (part.data_start + one.offset + one.bytes_of(math.prod(one.shape)) for one in part.tensors.values())
+    if parser.size < (needed := max(ends, default=0)):
+        raise ModelError(f"{path} is cut off: it has {parser.size:,} of {needed:,} bytes; {_COPY_AGAIN}")
+    return part
+
+
+def _text(raw: object) -> str:
+    return raw.decode("utf-8", "replace") if isinstance(raw, bytes) else str(raw)
+
+
+class _Parser:
+    """Parses a header. It raises `EOFError` at the end of the file, and `ValueError` for what the format forbids."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self._file = file
+        self.size = os.fstat(file.fileno()).st_size
+
+    def header(self, path: Path) -> _Part:
+        if self._file.read(4) != b"GGUF":
+            raise ValueError("it does not begin with GGUF" if self.size else "it is empty")
+        if (version := self._value(_UINT32)) not in (2, 3):
+            raise ValueError(f"version {version}")
+        tensor_count, value_count = self._numbers(_UINT64, 2)
+        values = {self._value(_STRING): self._value(self._value(_UINT32)) for _ in range(value_count)}
+        tensors = {self._value(_STRING): self._tensor() for _ in range(tensor_count)}
+        alignment = values.get("general.alignment") or _ALIGNMENT
+        return _Part(path, values, tensors, math.ceil(self._file.tell() / alignment) * alignment)
+
+    def _tensor(self) -> _Tensor:
+        shape = self._numbers(_UINT64, self._value(_UINT32))
+        return _Tensor(shape or (1,), self._value(_UINT32), self._value(_UINT64))
+
+    def _value(self, kind: int) -> Any:
+        if kind == _STRING:
+            return _text(self._string())
+        if kind != _ARRAY:
+            return self._numbers(kind, 1)[0]
+        item, length = self._value(_UINT32), self._value(_UINT64)
+        if item == _STRING:
+            return tuple(self._string() for _ in range(length))
+        if item == _ARRAY:
+            return tuple(self._value(item) for _ in range(length))
+        return self._numbers(item, length)
+
+    def _numbers(self, kind: int, count: int) -> tuple[Any, ...]:
+        if kind not in _FORMATS:
+            raise ValueError(f"a value of type {kind}")
+        size = count * struct.calcsize(f"<{_FORMATS[kind]}")
+        if self._file.tell() + size > self.size:
+            raise EOFError
+        return struct.unpack(f"<{count}{_FORMATS[kind]}", self._file.read(size))
+
+    def _string(self) -> bytes:
+        """The next string. It avoids `_numbers`, because a vocabulary has hundreds of thousands of strings."""
+        prefix = self._file.read(8)
+        length = int.from_bytes(prefix, "little")
         if length > _LONGEST_STRING:
             raise ValueError(f"a string of {length} bytes")
-        data = file.read(length)
-        if len(data) < length:
-            raise EOFError("it ends in the middle")
-        return data.decode("utf-8", "replace")
-    if kind != _ARRAY:
-        form = _FORMATS[kind]
-        return struct.unpack(form, file.read(struct.calcsize(form)))[0]
-    item, length = _read(file, _UINT32), _read(file, _UINT64)
-    if item in _FORMATS:
-        file.seek(length * struct.calcsize(_FORMATS[item]), 1)
-    else:
-        for _ in range(length):
-            _read(file, item)
-    return None
+        data = self._file.read(length)
+        if len(prefix) < 8 or len(data) < length:
+            raise EOFError
+        return data

@@ -5,10 +5,12 @@ from __future__ import annotations
 import struct
 from pathlib import Path
 
+import numpy as np
 import pytest
+from gguf import GGMLQuantizationType, GGUFWriter, dequantize, quantize
 
 from halo_forge.errors import ModelError
-from halo_forge.models.gguf import GGUFHeader, read_header
+from halo_forge.models.gguf import file_size, output_rows, read_header
 
 
 def string(text: str) -> bytes:
@@ -33,11 +35,14 @@ def words(name: str, *values: str) -> bytes:
 
 def test_the_built_in_model(model_path: Path) -> None:
     header = read_header(model_path)
-    assert header == GGUFHeader("llama", 8192, 31, header.chat_template, 30 * 3 * 128 * 2, False, {})
+    assert (header.architecture, header.context_length, header.layers) == ("llama", 8192, 31)
+    assert (header.has_plain_floats, header.sampling, header.end_tokens) == (False, {}, ("<|im_end|>",))
+    assert (header.special_tokens["<|im_start|>"], len(header.special_tokens)) == (1, 17)
+    assert header.values["llama.attention.head_count_kv"] == 3
     assert "<|im_start|>" in str(header.chat_template)
 
 
-def test_arrays_are_stepped_over(tmp_path: Path) -> None:
+def test_arrays_are_not_among_the_values(tmp_path: Path) -> None:
     path = tmp_path / "base.gguf"
     floats = string("scores") + struct.pack("<IIQ3f", 9, 6, 3, 1, 2, 3)
     path.write_bytes(
@@ -46,7 +51,52 @@ def test_arrays_are_stepped_over(tmp_path: Path) -> None:
             number("toy.embedding_length", 64), number("toy.attention.head_count", 4),
         )
     )  # fmt: skip
-    assert read_header(path) == GGUFHeader("toy", None, 3, None, 2 * 4 * 32 * 2, True, {})
+    header = read_header(path)
+    assert (header.context_length, header.layers, header.chat_template, header.end_tokens) == (None, 3, None, ())
+    assert len(header.values) == 4
+
+
+ROWS = np.random.default_rng(0).normal(size=(2, 5, 64)).astype(np.float32)
+
+
+def written(folder: Path, *names: str, kind: str = "F32", tensors_a_part: int = 0) -> list[Path]:
+    """The parts of a file whose tensors have these names, and the numbers of `ROWS`."""
+    writer = GGUFWriter(folder / "toy.gguf", "toy", split_max_tensors=tensors_a_part)
+    for name, rows in zip(names, ROWS, strict=False):
+        writer.add_tensor(name, quantize(rows, GGMLQuantizationType[kind]), raw_dtype=GGMLQuantizationType[kind])
+    writer.write_header_to_file()
+    writer.write_kv_data_to_file()
+    writer.write_tensors_to_file()
+    writer.close()
+    return sorted(folder.glob("*.gguf"))
+
+
+@pytest.mark.parametrize("kind", ["F32", "F16", "BF16", "Q8_0", "Q4_1"])
+@pytest.mark.parametrize("names", [("token_embd.weight",), ("token_embd.weight", "output.weight")])
+def test_rows_of_the_output_layer_or_of_tied_embeddings(tmp_path: Path, kind: str, names: tuple[str, ...]) -> None:
+    first, *_ = written(tmp_path, *names, kind=kind, tensors_a_part=1)
+    expected = dequantize(quantize(ROWS[len(names) - 1], GGMLQuantizationType[kind]), GGMLQuantizationType[kind])
+    np.testing.assert_array_equal(output_rows(first, [4, 0]), expected[[4, 0]])
+    assert output_rows(first, [5]) is None
+
+
+@pytest.mark.parametrize(("kept", "said"), [(-1, r"it has [\d,]+ of [\d,]+ bytes"), (40, "within its header")])
+@pytest.mark.parametrize("part", [0, 1])
+def test_a_cut_off_part_is_named(tmp_path: Path, part: int, kept: int, said: str) -> None:
+    parts = written(tmp_path, "token_embd.weight", "output.weight", tensors_a_part=1)
+    parts[part].write_bytes(parts[part].read_bytes()[:kept])
+    with pytest.raises(ModelError, match=f"{parts[part].name} is cut off: .*{said}"):
+        read_header(parts[0])
+
+
+def test_a_split_file_needs_all_parts_and_is_named_by_the_first(tmp_path: Path) -> None:
+    first, second = written(tmp_path, "token_embd.weight", "output.weight", tensors_a_part=1)
+    with pytest.raises(ModelError, match=f"give the first part, {first.name}"):
+        read_header(second)
+    second.unlink()
+    for read in (read_header, file_size):
+        with pytest.raises(ModelError, match=f"split into 2 parts, and {second.name} is missing"):
+            read(first)
 
 
 @pytest.mark.parametrize(
@@ -56,7 +106,6 @@ def test_arrays_are_stepped_over(tmp_path: Path) -> None:
         b"PK\x03\x04 and so on",
         gguf(version=1),
         gguf(text("general.name", "no architecture")),
-        gguf(text("general.architecture", "toy"))[:-2],
         gguf(string("general.architecture") + struct.pack("<IQ", 8, 1 << 60)),
         gguf(string("general.architecture") + struct.pack("<I", 77)),
     ],

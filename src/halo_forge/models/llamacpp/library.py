@@ -157,9 +157,9 @@ def _load_on_gpus(path: Path, context: int, slots: int, options: LlamaOptions, u
 
     if options.gpu_layers is not None:
         return load(options.gpu_layers)
-    fitting = header.layers * room // (weights + options.cache_bytes(context * slots, header))
+    fitting = header.layers * room // (weights + slots * options.cache_bytes(context, header, on_gpu=True))
     if fitting < header.layers and weights <= room:
-        with suppress(ModelError):  # the estimate of the cache may be several times too high
+        with suppress(ModelError):  # the estimate of the cache is too high for layers of an unknown kind
             return load(header.layers)
     return load(min(fitting, header.layers))
 

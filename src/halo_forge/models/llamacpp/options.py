@@ -11,6 +11,7 @@ from typing import Any
 
 from halo_forge.errors import ModelError, did_you_mean, quote
 from halo_forge.models.gguf import GGUFHeader
+from halo_forge.models.llamacpp.kv_cache import slot_bytes
 
 CACHE_BYTES = {
     "f32": 4.0,
@@ -117,9 +118,15 @@ class LlamaOptions:
         """
         return replace(self, flash_attention=self.flash_attention is not False, ubatch_size=self.ubatch_size or _UBATCH)
 
-    def cache_bytes(self, tokens: int, header: GGUFHeader) -> int:
-        """The size of a KV cache for so many tokens; less is needed if some layers have no full attention."""
-        return int(tokens * header.cache_bytes_per_token * CACHE_BYTES[self.cache_type or "f16"] / CACHE_BYTES["f16"])
+    def cache_bytes(self, context: int, header: GGUFHeader, *, on_gpu: bool = False) -> int:
+        """The size of the KV cache of one slot with `context` tokens."""
+        return slot_bytes(
+            header,
+            context,
+            number_bytes=CACHE_BYTES[self.cache_type or "f16"],
+            batch=self.ubatch_size or _UBATCH,
+            flash_attention=on_gpu if self.flash_attention is None else self.flash_attention,
+        )
 
     @property
     def template(self) -> str | None:

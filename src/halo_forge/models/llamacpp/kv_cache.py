@@ -1,0 +1,98 @@
+"""Compute from a GGUF header how much memory llama.cpp allocates for the context of one slot.
+
+Each layer counts by its kind: full attention, a sliding window, another layer's cache, or a recurrent state. Both
+engines leave ``swa_full`` off, so a sliding window keeps only its own tokens and one batch.
+
+Limits: a layer of unknown kind counts as full attention. Buffers for computing are not included.
+"""
+
+from __future__ import annotations
+
+import math
+
+from halo_forge.models.gguf import GGUFHeader
+
+_PADDING = 256  # a cache holds a multiple of this many tokens
+_STATE_BYTES = 4  # a recurrent state is always float32
+# Architectures whose files need not say which layers have a sliding window -> every n-th layer has full attention.
+_FULL_ATTENTION_EVERY = {"gemma2": 2, "gemma3": 6, "gemma3n": 5, "gpt-oss": 2, "cohere2": 4, "olmo2": 4}
+
+
+def slot_bytes(header: GGUFHeader, context: int, *, number_bytes: float, batch: int, flash_attention: bool) -> int:
+    """The size of the KV cache and the recurrent states for one slot of `context` tokens.
+
+    Args:
+        number_bytes: the size of one number in the KV cache.
+        batch: how many tokens are computed at once.
+    """
+    layers = [_Layer(header, index) for index in range(header.layers - 1)]
+    # Without flash attention, llama.cpp gives every layer room for the widest values of any layer.
+    least_width = 0 if flash_attention else max((layer.width("value") for layer in layers), default=0)
+    total = 0.0
+    for layer in layers:
+        if layer.is_recurrent:
+            total += layer.state_size * _STATE_BYTES
+        elif layer.has_own_cache:
+            tokens = min(context, layer.window + batch) if layer.window else context
+            width = layer.width("key")
+            if not layer.number("attention.key_length_mla"):  # latent attention finds its values in the keys
+                width += max(layer.width("value"), least_width)
+            total += math.ceil(tokens / _PADDING) * _PADDING * width * number_bytes
+    return int(total)
+
+
+class _Layer:
+    """What a header says about one layer."""
+
+    def __init__(self, header: GGUFHeader, index: int) -> None:
+        self._header, self._index = header, index
+
+    def number(self, name: str, default: int = 0) -> int:
+        """A setting of the architecture, which the file has either once or for each layer."""
+        key = f"{self._header.architecture}.{name}"
+        each = self._header.arrays.get(key, ())
+        value = each[self._index] if self._index < len(each) else self._header.values.get(key)
+        return value if isinstance(value, int) else default
+
+    @property
+    def heads(self) -> int:
+        return self.number("attention.head_count_kv", self.number("attention.head_count", 1))
+
+    def width(self, kind: str) -> int:
+        """The numbers that one token has in this layer's keys or values. `kind` is ``key`` or ``value``."""
+        usual = self.number("embedding_length") // max(self.number("attention.head_count"), 1)
+        length = self.number(f"attention.{kind}_length", usual)
+        if self.window:
+            length = self.number(f"attention.{kind}_length_swa", length)
+        return self.heads * length
+
+    @property
+    def window(self) -> int:
+        """The tokens of its sliding window; 0 for full attention."""
+        architecture, name = self._header.architecture, "attention.sliding_window_pattern"
+        if f"{architecture}.{name}" in self._header.arrays:
+            slides = bool(self.number(name))
+        else:
+            slides = not self._is_every(self.number(name, _FULL_ATTENTION_EVERY.get(architecture, 1)))
+        return self.number("attention.sliding_window") if slides else 0
+
+    @property
+    def has_own_cache(self) -> bool:
+        """The last layers may use the cache of earlier ones, or only predict further tokens, which is not used."""
+        without = self.number("attention.shared_kv_layers") + self.number("nextn_predict_layers")
+        return self.heads > 0 and self._index < self.number("block_count", 1) - without
+
+    @property
+    def is_recurrent(self) -> bool:
+        by_interval = not self._is_every(self.number("full_attention_interval", 1))
+        return not self.heads or bool(self.number("attention.recurrent_layers", by_interval))
+
+    @property
+    def state_size(self) -> int:
+        """The numbers in the state of a recurrent layer: those of its convolution, and those of its state space."""
+        inner, state = self.number("ssm.inner_size"), self.number("ssm.state_size")
+        channels = inner + 2 * self.number("ssm.group_count") * state
+        return max(self.number("ssm.conv_kernel") - 1, 0) * channels + inner * state
+
+    def _is_every(self, period: int) -> bool:
+        return period > 0 and (self._index + 1) % period == 0
