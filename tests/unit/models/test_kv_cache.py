@@ -1,0 +1,51 @@
+"""The size of the KV cache. The expected sizes are those that llama.cpp b11549 logs for models with these headers."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from gguf import GGUFWriter
+
+from halo_forge.models.gguf import read_header
+from halo_forge.models.llamacpp.options import LlamaOptions
+
+USUAL = {
+    "block_count": 6, "embedding_length": 64, "attention.head_count": 4, "attention.head_count_kv": 2,
+    "attention.key_length": 64, "attention.value_length": 64,
+}  # fmt: skip
+WINDOW = {"attention.sliding_window": 1024}
+STATE = {"ssm.conv_kernel": 4, "ssm.inner_size": 128, "ssm.state_size": 32, "ssm.group_count": 2}
+GEMMA_4 = WINDOW | {
+    "attention.head_count_kv": [4, 1] * 3, "attention.sliding_window_pattern": [True, False] * 3,
+    "attention.shared_kv_layers": 2, "attention.key_length": 128, "attention.value_length": 128,
+    "attention.key_length_swa": 64, "attention.value_length_swa": 64,
+}  # fmt: skip
+LATENT = {"attention.head_count_kv": 1, "attention.key_length": 96, "attention.key_length_mla": 64}
+
+
+@pytest.mark.parametrize(
+    ("architecture", "settings", "on_gpu", "mib"),
+    [
+        ("llama", WINDOW, False, 48.0),  # this architecture ignores a window
+        ("gemma3", WINDOW, False, 15.5),
+        ("gpt-oss", WINDOW, False, 28.5),
+        ("gemma4", GEMMA_4, True, 22.0),
+        ("gemma4", GEMMA_4, False, 30.0),
+        ("qwen35", STATE | {"full_attention_interval": 3}, False, 16.15),
+        ("granitehybrid", STATE | {"attention.head_count_kv": [0, 0, 2] * 2}, False, 16.15),
+        ("deepseek2", LATENT, False, 18.0),
+    ],
+)
+def test_two_slots_take_what_llama_cpp_allocates(
+    architecture: str, settings: dict[str, Any], on_gpu: bool, mib: float, tmp_path: Path
+) -> None:
+    writer = GGUFWriter(tmp_path / "header.gguf", architecture)
+    for name, value in (USUAL | settings).items():
+        (writer.add_array if isinstance(value, list) else writer.add_uint32)(f"{architecture}.{name}", value)
+    writer.write_header_to_file()
+    writer.write_kv_data_to_file()
+    writer.close()
+    slot_bytes = LlamaOptions().cache_bytes(8000, read_header(tmp_path / "header.gguf"), on_gpu=on_gpu)
+    assert round(2 * slot_bytes / 2**20, 2) == mib
