@@ -97,7 +97,8 @@ class LlamaCppEngine:
         # In a unified cache, every token pays for the long conversations of others, and no slot has a limit of its own.
         if gpus and options.kv_unified is None and not settings.reuses_prompts and options.context is None:
             self._options = replace(options, kv_unified=True)
-        self._slots = options.slots or _slots(options.cache_bytes(self._context, header), file_size(path), gpus)
+        slot_bytes = self._options.cache_bytes(self._context, header, on_gpu=bool(gpus))
+        self._slots = options.slots or _slots(slot_bytes, file_size(path), gpus)
         chats = header.has_chat_template or options.chat_template is not None
         self._style = prompting.style_of(settings, PromptStyle.CHAT if chats else PromptStyle.COMPLETION)
         backend = f"[{gpus[0].backend}]" if gpus else ""
