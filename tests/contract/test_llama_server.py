@@ -10,6 +10,7 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable
 from contextlib import closing
 from dataclasses import asdict
 from pathlib import Path
@@ -20,7 +21,7 @@ from halo_forge.errors import EngineError, ModelError
 from halo_forge.models import gpu
 from halo_forge.models.base import GenerationRequest, SamplingSettings
 from halo_forge.models.llamacpp import LlamaCppEngine, library, program
-from halo_forge.models.llamacpp.build import Gpu
+from halo_forge.models.llamacpp.build import Build, Gpu
 from halo_forge.models.registry import EngineRequest, find_model
 from halo_forge.runs.identity import generation_settings
 from halo_forge.solvers.single import SingleTurn, open_sampler
@@ -194,14 +195,19 @@ def test_a_server_that_dies_ends_the_run(small_file: Path) -> None:
             list(samples)
 
 
-def test_a_file_that_it_cannot_load_gets_one_line(small_file: Path, tmp_path: Path) -> None:
+@pytest.mark.parametrize("build", [own_llama_server, library.build])
+@pytest.mark.parametrize(
+    ("old", "new", "reason"),
+    [(b"llama", b"lemur", "unknown model architecture: 'lemur'"), (b"0.ffn_up", b"0.ffn_xx", "blk.0.ffn_up.weight")],
+)
+def test_a_file_that_cannot_be_loaded_gets_the_reason_of_llama_cpp(
+    build: Callable[[], Build], old: bytes, new: bytes, reason: str, small_file: Path, tmp_path: Path
+) -> None:
     broken = tmp_path / "broken.gguf"
-    broken.write_bytes(small_file.read_bytes()[:-10_000])
-    with (
-        closing(SingleTurn(LlamaCppEngine(broken, SETTINGS, 10, build=own_llama_server()))) as sampler,
-        pytest.raises(ModelError, match=r"cannot load .*broken.gguf .*not within the file bounds.*--engine llamacpp$"),
-    ):
-        list(sampler.generate([REQUEST], threading.Event()))
+    broken.write_bytes(small_file.read_bytes().replace(old, new))
+    with pytest.raises(ModelError, match=f"cannot load .*broken.gguf.*{reason}") as caught:
+        LlamaCppEngine(broken, SETTINGS, 10, build=build()).load_model(threading.Event())
+    assert "\n" not in str(caught.value)
 
 
 def test_loading_can_be_cancelled(small_file: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

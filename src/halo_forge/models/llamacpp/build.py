@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
@@ -18,6 +19,8 @@ from halo_forge.types import JSONObject
 
 _REQUEST_TIMEOUT_S = 60
 _GPU_RESERVE = 3 * 2**29  # bytes of each GPU: llama.cpp's own margin of 1 GiB, and its buffers for computing
+_LOG_LEVEL = re.compile(r"[\d.]+ ([DIWE]) +")  # a time and a level; older builds print neither
+_CAUSE = re.compile(r"error|failed|out of memory|unknown|invalid|couldn't", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +56,16 @@ def placement(gpus: Sequence[Gpu], gpu_layers: int | None, layers: int | None) -
         return Placement("CPU", 0, layers) if gpus else Placement()
     names = (f"{gpu.name} ({gpu.product})" if gpu.product else gpu.name for gpu in gpus)
     return Placement(" and ".join(names), gpu_layers, layers)
+
+
+def logged_error(log: bytes) -> str | None:
+    """The first error in a log of llama.cpp. The later ones only say which callers gave up."""
+    for line in log.decode(errors="replace").splitlines():
+        level = _LOG_LEVEL.match(line)
+        is_error = _CAUSE.search(line) if level is None else level[1] == "E"
+        if is_error:
+            return " ".join(_LOG_LEVEL.sub("", line, count=1).split())
+    return None
 
 
 class RunningModel(ABC):

@@ -7,19 +7,22 @@ templates are only available through that port. A random key that is never share
 from __future__ import annotations
 
 import os
+import pickle
 import secrets
 import threading
 from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import replace
+from functools import partial
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-from halo_forge.errors import ModelError
+from halo_forge._util.child import python_module, run_child
+from halo_forge.errors import ModelError, first_line
 from halo_forge.models.base import wait_briefly
 from halo_forge.models.gguf import file_size, read_header
-from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, gpu_room, placement, used_gpus
+from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, gpu_room, logged_error, placement, used_gpus
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
@@ -107,7 +110,8 @@ class LoadedModel(RunningModel):
     def __init__(
         self, path: Path, context: int, slots: int, *, on_gpu: bool = False, options: LlamaOptions | None = None
     ) -> None:
-        params = parameters(path, context, slots, on_gpu=on_gpu, options=options)
+        new_parameters = partial(parameters, path, context, slots, on_gpu=on_gpu, options=options)
+        params = new_parameters()
         import xllamacpp
 
         key = secrets.token_hex(16)
@@ -117,10 +121,8 @@ class LoadedModel(RunningModel):
             # A server hangs for ever if it is closed before its loop runs. An answer proves that the loop is running.
             self.server.handle_completions({"prompt": " ", "max_tokens": 1})
         except Exception as error:
-            raise ModelError(
-                f"llama.cpp cannot load {path}: the file is damaged, its kind ({read_header(path).architecture}) is "
-                f"unknown to xllamacpp {version('xllamacpp')}, memory is short, or an --engine-option does not suit it"
-            ) from error
+            reason = _logged_reason(new_parameters) or first_line(error)
+            raise ModelError(f"llama.cpp (xllamacpp {version('xllamacpp')}) cannot load {path}: {reason}") from error
         super().__init__(self.server.listening_address, key)
 
     def generate(self, body: JSONObject, receive: Callable[[JSONObject], bool]) -> None:
@@ -129,6 +131,12 @@ class LoadedModel(RunningModel):
     def close(self) -> None:
         super().close()
         self.server = None
+
+
+def _logged_reason(new_parameters: Callable[[], Any]) -> str | None:
+    """Repeat a failed load in a child process, whose log can be read, and return llama.cpp's error."""
+    command = python_module("halo_forge.models.llamacpp.diagnosis")
+    return logged_error(run_child(command, lambda: None, stdin=pickle.dumps(new_parameters)).stderr)
 
 
 def build() -> Build:

@@ -33,7 +33,7 @@ from halo_forge._util.child import Child
 from halo_forge._util.hangs import HangWatch
 from halo_forge.errors import Cancelled, EngineError, EngineUnfit, ModelError, first_line, last_line
 from halo_forge.models.base import wait_briefly
-from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, placement, used_gpus
+from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, logged_error, placement, used_gpus
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
@@ -58,8 +58,6 @@ _INTEGRATED = re.compile(
     r"|Intel.*\b(U?HD Graphics|Iris|Arc\(TM\) (Graphics|1\d0[VT]))|Intel\(R\) Graphics",
     re.IGNORECASE,
 )
-_CAUSE = re.compile(r"error|failed|out of memory|unknown|invalid|couldn't", re.IGNORECASE)
-_INFORMATION = re.compile(r"[\d.]+ [ID] ")  # a time and a level
 
 
 def build() -> Build:
@@ -179,13 +177,12 @@ class _StartedModel(RunningModel):
         if self._watch.reason is not None:
             return f"{NAME} {self._watch.reason}"
         status = self.process.returncode
-        if status < 0:
-            return f"{NAME} was ended by {signal.Signals(-status).name}; is memory short?"
+        if status == -signal.SIGKILL:  # it had no chance to log anything
+            return f"{NAME} was ended by SIGKILL, which the system sends if memory is short"
         descriptor = self._log.fileno()
         tail = os.pread(descriptor, _LOG_TAIL_BYTES, max(0, os.fstat(descriptor).st_size - _LOG_TAIL_BYTES))
-        lines = tail.decode(errors="replace").splitlines()
-        causes = (line for line in lines if _CAUSE.search(line) and not _INFORMATION.match(line))
-        return f"{NAME} ended with status {status}: {' '.join(next(causes, last_line(tail)).split())}"
+        how = f"was ended by {signal.Signals(-status).name}" if status < 0 else f"ended with status {status}"
+        return f"{NAME} {how}: {logged_error(tail) or last_line(tail)}"
 
     def close(self) -> None:
         self._watch.close()
@@ -222,7 +219,7 @@ def _load(
             why = model.why_ended()
         if "bind" not in why:
             break
-    raise ModelError(f"{program} cannot load {path} ({why}); update llama.cpp, or add --engine llamacpp")
+    raise ModelError(f"{program} cannot load {path} ({why}); to try another build, add --engine llamacpp")
 
 
 def _arguments(help_text: str, options: LlamaOptions, *, on_gpu: bool) -> list[str]:
