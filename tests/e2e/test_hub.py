@@ -83,6 +83,22 @@ def test_a_benchmark_by_its_name_is_run_with_the_hub_and_then_without(halo: Comm
         assert (problems["source"], problems["revision"]) == (benchmark.repository, benchmark.revision)
 
 
+@pytest.mark.slow
+def test_a_gguf_model_by_its_type_is_run_with_the_hub_and_then_without(halo: CommandLine, small_file: Path) -> None:
+    command = (
+        "benchmark", "run", "--model", "hf.co/org/Small-GGUF:Q4_1", "--prompts", "composed", "--limit", "1", "--greedy",
+        "--max-tokens", "4", "--engine", "llamacpp", "--no-hardware-metrics", "--output",
+    )  # fmt: skip
+    environment = {"HF_HOME": str(halo.directory / "hub")}
+    with hub_with({"org/Small-GGUF/small.q4_1.gguf": small_file.read_bytes()}) as address:
+        environment["HF_ENDPOINT"] = address
+        assert halo(*command, "fetched.json", env=environment).status == 0
+    assert halo(*command, "offline.json", env=environment).status == 0
+    for file in ("fetched.json", "offline.json"):
+        model = halo.json(file)["run"]["model"]
+        assert (model["name"], model["source"]) == ("Small-Q4_1", "org/Small-GGUF:Q4_1")
+
+
 def test_benchmarks_are_listed_with_their_size_and_licence(halo: CommandLine) -> None:
     lines = halo("data", "list").out.splitlines()
     assert ["mbpp+", "378", "1.1", "MB", "apache-2.0", "evalplus/mbppplus"] in [line.split() for line in lines]

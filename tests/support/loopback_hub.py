@@ -14,7 +14,8 @@ from typing import Any
 
 REVISION = "0123456789abcdef0123456789abcdef01234567"
 _FILE = re.compile(r"/((?:datasets/)?[^/]+/[^/]+)/resolve/([^/]+)/(.+)")
-_DATA_SET = re.compile(r"/api/(datasets/[^/]+/[^/]+)(?:/revision/([^/]+))?")
+_ABOUT = re.compile(r"/api/(?:models/|(?=datasets/))((?:datasets/)?[^/]+/[^/]+)(?:/revision/([^/]+))?")
+_TREE = re.compile(r"/api/models/([^/]+/[^/]+)/tree/.*")
 
 
 @dataclass
@@ -24,7 +25,7 @@ class Trouble:
     Attributes:
         refusal: status and headers of every answer.
         cuts: how many downloads of a file are cut in the middle.
-        stated_bytes: the size that is listed for each file of a data set, instead of its own.
+        stated_bytes: the size that is listed for each file, instead of its own.
         sent: names of the files that were downloaded, once for each request.
     """
 
@@ -72,10 +73,10 @@ def hub_with(
 
         def _found(self) -> tuple[int, Mapping[str, str], bytes]:
             path = self.path.partition("?")[0]
-            if path.startswith("/api/models/"):
-                return 200, {"Content-Type": "application/json"}, self._model(path)
-            if found := _DATA_SET.fullmatch(path):
-                about = self._data_set(found[1], _commit(found[2]))
+            if found := _TREE.fullmatch(path):
+                return 200, {"Content-Type": "application/json"}, self._tree(found[1])
+            if found := _ABOUT.fullmatch(path):
+                about = self._about(found[1], _commit(found[2]))
                 return (404, {"X-Error-Code": "RepoNotFound"}, b"") if about is None else (200, {}, about)
             file = _FILE.fullmatch(path)
             content = None if file is None else files.get(f"{file[1]}/{file[3]}")
@@ -88,11 +89,7 @@ def hub_with(
             span = f"bytes {start[1]}-{len(content) - 1}/{len(content)}"
             return 206, headers | {"Content-Range": span}, content[int(start[1]) :]
 
-        def _model(self, path: str) -> bytes:
-            _, _, owner, name, kind, *_ = path.strip("/").split("/")  # /api/models/owner/name/(revision|tree)/…
-            repository = f"{owner}/{name}"
-            if kind == "revision":
-                return json.dumps({"id": repository, "sha": REVISION}).encode()
+        def _tree(self, repository: str) -> bytes:
             inside = {path.removeprefix(f"{repository}/"): content for path, content in files.items()}
             return json.dumps(
                 [
@@ -101,7 +98,7 @@ def hub_with(
                 ]
             ).encode()
 
-        def _data_set(self, name: str, commit: str) -> bytes | None:
+        def _about(self, name: str, commit: str) -> bytes | None:
             inside = [file.removeprefix(f"{name}/") for file in files if file.startswith(f"{name}/")]
             siblings: list[dict[str, Any]] = [{"rfilename": file} for file in inside]
             if "blobs=" in self.path:

@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from halo_forge.errors import UserError, first_line
 
 _FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
-_NO_CONNECTION = ("ConnectError", "ConnectTimeout")  # by name, because hub clients use different HTTP libraries
+# By name, because hub clients use different HTTP libraries.
+_NO_CONNECTION = ("ConnectError", "ConnectTimeout", "OfflineModeIsEnabled")
 
 
 @contextlib.contextmanager
@@ -58,4 +59,4 @@ def _explanation(what: str, fault: Exception, instead: str) -> str:
         return f"{what} is not in the local cache and the hub cannot be reached ({first_line(cause)}); {instead}"
     if isinstance(fault, OSError) and fault.errno is not None:  # a disk error; the client's own have no errno
         return f"{what} cannot be stored: {fault.strerror}; make room, or set HF_HOME"
-    return f"{what} was not downloaded completely ({first_line(fault)}); repeat the command to resume the download"
+    return f"{what} was not downloaded completely ({first_line(fault)}); repeat the command, which keeps finished files"

@@ -12,10 +12,10 @@ import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from halo_forge._util.cache import part_directory
-from halo_forge.errors import Cancelled, ModelError, first_line
+from halo_forge.errors import ModelError, first_line
+from halo_forge.models.hub import progress_bar
 
 _SAFETENSORS = "model.safetensors"
 _CONFIG_FILES = ("config.json", "tokenizer.json", "tokenizer_config.json")
@@ -135,24 +135,11 @@ def _download(
 ) -> Path:
     from huggingface_hub import hf_hub_download
     from huggingface_hub.errors import HTTPError
-    from huggingface_hub.utils import tqdm
 
-    class Bar(tqdm):  # type: ignore[misc]
-        """Reports progress without a display. The hub's client has one bar for downloading and one for writing."""
-
-        def __init__(self, *arguments: Any, **settings: Any) -> None:
-            super().__init__(*arguments, **{**settings, "disable": True})
-            self.done = settings.get("initial") or 0
-
-        def update(self, n: float | None = 1) -> None:
-            if cancel is not None and cancel.is_set():
-                raise Cancelled("stopped")
-            self.done += n or 0
-            progress(min(int(self.done), model.size_bytes), model.size_bytes)
-
+    bar = progress_bar(lambda done: progress(min(done, model.size_bytes), model.size_bytes), cancel)
     try:
         return Path(
-            hf_hub_download(model.repository, file, revision=model.revision, local_dir=directory, tqdm_class=Bar)
+            hf_hub_download(model.repository, file, revision=model.revision, local_dir=directory, tqdm_class=bar)
         )
     except (OSError, HTTPError, RuntimeError) as error:  # from the disk, the hub, the network or hf_xet
         why = first_line(error.__cause__ or error)

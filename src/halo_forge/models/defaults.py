@@ -32,7 +32,7 @@ _FILE = "generation_config.json"
 def with_model_sampling(source: ModelSource, settings: SamplingSettings, chosen: Collection[str]) -> SamplingSettings:
     """A copy of `settings` with the model's own sampling values, except for those that the user has `chosen`.
 
-    A hub's model is downloaded. A built-in model has to be downloaded first.
+    A hub's directory is downloaded. A GGUF file has to be downloaded first.
     """
     names = tuple(name for name in _NEUTRAL if name not in chosen)
     values = _values(source)

@@ -2,38 +2,108 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from halo_forge._util.hub_errors import hub_errors
-from halo_forge.errors import ModelError
+from halo_forge._util.hub_leftovers import mention_leftovers
+from halo_forge.errors import Cancelled, ModelError
+from halo_forge.models.hub_gguf import Files, HubGGUF, choices, models_among, size_of
 
 _FILES = ["*.json", "*.jinja", "*.txt", "*.model", "*.safetensors"]
 _OTHER_FORMATS = ["original/*", "metal/*"]  # a second copy of the weights, for other programs
 _MISTRALS_FORMAT = ["consolidated*"]  # usually a second copy of the weights, but a few models have no others
 _OLD_FILES = ["*.bin"]
+_WEIGHTS = (".safetensors", ".bin")
+_TIMEOUT_S = 20
 
 
 class CachedModel(NamedTuple):
     """A model in the hub's cache, whichever program downloaded it."""
 
-    hub_id: str
+    hub_id: str  # with its type, for a GGUF model
     size_bytes: int
     path: Path
 
 
-def cached() -> list[CachedModel]:
+class GGUFDownload(NamedTuple):
+    """The files of a GGUF model at one commit of its repository."""
+
+    repository: str
+    commit: str
+    parts: Files  # in order
+
+    @property
+    def missing_bytes(self) -> int:
+        """The bytes that `fetch` would download. A file may be cached under an earlier commit."""
+        from huggingface_hub import hf_hub_download
+
+        if self.cached is not None:
+            return 0
+        with _errors(self.repository):
+            return sum(
+                size
+                for part, size in self.parts.items()
+                if hf_hub_download(self.repository, part, revision=self.commit, dry_run=True).will_download
+            )
+
+    @property
+    def cached(self) -> Path | None:
+        """The first part, if all parts are in the cache."""
+        from huggingface_hub import try_to_load_from_cache
+
+        paths = [try_to_load_from_cache(self.repository, part, revision=self.commit) for part in self.parts]
+        return Path(paths[0]) if all(isinstance(path, str) for path in paths) else None
+
+    def fetch(self, progress: Callable[[int], None] = lambda done: None, cancel: threading.Event | None = None) -> Path:
+        """Download the parts that are not cached, and return the first. `progress` gets the bytes so far."""
+        from huggingface_hub import hf_hub_download
+
+        mention_leftovers(self.repository)
+        paths, earlier_bytes = [], 0
+        with _errors(self.repository):
+            for part, size in self.parts.items():
+                bar = progress_bar(progress, cancel, earlier_bytes)
+                paths.append(hf_hub_download(self.repository, part, revision=self.commit, tqdm_class=bar))
+                earlier_bytes += size
+        return Path(paths[0])
+
+
+def _cached_repositories() -> list[Any]:
     from huggingface_hub import scan_cache_dir
     from huggingface_hub.errors import CacheNotFound
 
     try:
-        found = scan_cache_dir().repos
+        return [repo for repo in scan_cache_dir(cache_directory()).repos if repo.repo_type == "model"]
     except CacheNotFound:
         return []
-    models = (repo for repo in found if repo.repo_type == "model")
-    return sorted(CachedModel(repo.repo_id, repo.size_on_disk, repo.repo_path) for repo in models)
+
+
+def _snapshots(repo: Any) -> Iterator[tuple[Path, Files]]:
+    """The directory of each cached commit, which is named after it, with its files. The newest comes first."""
+    for revision in sorted(repo.revisions, key=lambda revision: revision.last_modified, reverse=True):
+        folder = revision.snapshot_path
+        yield folder, {file.file_path.relative_to(folder).as_posix(): file.size_on_disk for file in revision.files}
+
+
+def _has_weights(files: Files) -> bool:
+    return any(path.endswith(_WEIGHTS) for path in files)
+
+
+def cached() -> list[CachedModel]:
+    """The cached models that have weights, by the names that ``--model`` takes."""
+    models: dict[str, CachedModel] = {}
+    for repo in _cached_repositories():
+        for folder, files in _snapshots(repo):
+            if _has_weights(files):
+                models[repo.repo_id] = CachedModel(repo.repo_id, repo.size_on_disk, repo.repo_path)
+            for tag, parts in models_among(files).items():
+                name = f"{repo.repo_id}:{tag}"
+                models.setdefault(name, CachedModel(name, size_of(parts, files), folder / parts[0]))
+    return sorted(models.values())
 
 
 @contextmanager
@@ -52,20 +122,84 @@ def _errors(hub_id: str) -> Iterator[None]:
         raise ModelError(f"there is no model directory '{hub_id}', and {error}") from cause
 
 
+def _listing(repository: str) -> tuple[str, Files]:
+    """The commit that the hub has now, and its files."""
+    from huggingface_hub import HfApi
+
+    with _errors(repository):
+        info = HfApi().model_info(repository, timeout=_TIMEOUT_S, files_metadata=True)
+    return str(info.sha), {file.rfilename: file.size or 0 for file in info.siblings or ()}
+
+
+def _cached_listings(repository: str) -> list[tuple[str, Files]]:
+    repos = (repo for repo in _cached_repositories() if repo.repo_id == repository)
+    return [(folder.name, files) for repo in repos for folder, files in _snapshots(repo)]
+
+
+def find_gguf(model: HubGGUF) -> GGUFDownload:
+    """The files of a GGUF model. If the hub does not list them, they are looked for in the cache."""
+
+    def among(commit: str, files: Files) -> GGUFDownload:
+        return GGUFDownload(model.repository, commit, {part: files[part] for part in model.parts_among(files)})
+
+    try:
+        listing = _listing(model.repository)
+    except ModelError:
+        for listing in _cached_listings(model.repository):
+            with suppress(ModelError):
+                return among(*listing)
+        raise
+    return among(*listing)
+
+
+def refuse_gguf_repository(hub_id: str) -> None:
+    """Raise `ModelError`, with the types to choose from, if a repository is known to have only GGUF models."""
+    try:
+        _, files = _listing(hub_id)
+    except ModelError:  # a download reports this, unless the model is cached
+        files = {path: size for _, cached_files in _cached_listings(hub_id) for path, size in cached_files.items()}
+    if models_among(files) and not _has_weights(files):
+        raise ModelError(f"the hub's '{hub_id}' has only GGUF files; {choices(hub_id, files)}")
+
+
 def fetch(hub_id: str) -> Path:
     """The directory of a hub's model in the hub's own cache. Files that are not cached are downloaded.
 
-    The hub's client resumes a download whose connection was lost, also one of an earlier call.
+    The hub's client resumes after a lost connection. A later call starts an unfinished file again.
     """
     from huggingface_hub import snapshot_download
 
+    refuse_gguf_repository(hub_id)
+    mention_leftovers(hub_id)
     unused = [*_OTHER_FORMATS, *_MISTRALS_FORMAT]
     with _errors(hub_id):
         path = Path(snapshot_download(hub_id, allow_patterns=_FILES, ignore_patterns=unused))
         if not any(path.glob("*.safetensors")):
             patterns = [*_FILES, *_OLD_FILES]
             path = Path(snapshot_download(hub_id, allow_patterns=patterns, ignore_patterns=_OTHER_FORMATS))
+    if not any(file.suffix in _WEIGHTS for file in path.glob("*")):
+        raise ModelError(f"model '{hub_id}' has no weights ({' or '.join(_WEIGHTS)}) in its top folder; name another")
     return path
+
+
+def progress_bar(progress: Callable[[int], None], cancel: threading.Event | None, earlier_bytes: int = 0) -> Any:
+    """A ``tqdm_class`` for the hub's client that displays nothing, and gives `progress` the bytes so far."""
+    from huggingface_hub.utils import tqdm
+
+    class Bar(tqdm):  # type: ignore[misc]
+        """Each bar counts for itself, because the client has one for downloading and one for writing."""
+
+        def __init__(self, *arguments: Any, **settings: Any) -> None:
+            super().__init__(*arguments, **{**settings, "disable": True})
+            self.done: float = earlier_bytes + (settings.get("initial") or 0)
+
+        def update(self, n: float | None = 1) -> None:
+            if cancel is not None and cancel.is_set():
+                raise Cancelled("stopped")
+            self.done += n or 0
+            progress(int(self.done))
+
+    return Bar
 
 
 def cache_directory() -> str:
@@ -79,16 +213,12 @@ def missing_bytes(hub_id: str) -> int:
     """The bytes that `fetch` would download. Without the hub, a model that is in the cache counts as complete."""
     from huggingface_hub import snapshot_download
     from huggingface_hub.errors import DryRunError, LocalEntryNotFoundError
-    from huggingface_hub.utils import tqdm
-
-    class Silent(tqdm):  # type: ignore[misc]
-        def __init__(self, *arguments: Any, **settings: Any) -> None:
-            super().__init__(*arguments, **{**settings, "disable": True})
 
     def listed(patterns: list[str], unused: list[str]) -> list[Any]:
         chosen = {"allow_patterns": patterns, "ignore_patterns": unused}
-        return list(snapshot_download(hub_id, **chosen, dry_run=True, tqdm_class=Silent))
+        return list(snapshot_download(hub_id, **chosen, dry_run=True, tqdm_class=progress_bar(lambda done: None, None)))
 
+    refuse_gguf_repository(hub_id)
     with _errors(hub_id):
         try:
             files = listed(_FILES, [*_OTHER_FORMATS, *_MISTRALS_FORMAT])

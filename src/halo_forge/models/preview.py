@@ -24,6 +24,9 @@ def missing_download(source: ModelSource) -> Download | None:
     if (model := source.built_in) is not None:
         download = Download(f"model {model.name}", model.size_bytes, str(built_in.cache_directory()))
         return download if built_in.cached(model) is None else None
+    if source.hub_gguf is not None:
+        size = hub.find_gguf(source.hub_gguf).missing_bytes
+        return Download(f"model {source.hub_gguf}", size, hub.cache_directory()) if size else None
     try:
         path = source.path if source.hub_id is None else _cached(source.hub_id)
         if path is not None and path.is_dir():
@@ -32,6 +35,13 @@ def missing_download(source: ModelSource) -> Download | None:
         found: Download = missing.args[0]
         return found
     return None
+
+
+def local_path(source: ModelSource) -> Path | None:
+    """The model's path, also for a built-in or a hub's GGUF file. Call it only if there is no `missing_download`."""
+    if source.path is None and source.hub_gguf is not None:
+        return hub.find_gguf(source.hub_gguf).fetch()
+    return source.path if source.built_in is None else built_in.cached(source.built_in)
 
 
 def _cached(hub_id: str) -> Path:

@@ -20,12 +20,14 @@ from typing import TYPE_CHECKING
 
 from halo_forge import former
 from halo_forge.errors import EngineUnfit, ModelError, did_you_mean, pip_install
+from halo_forge.models import hub
 from halo_forge.models.base import GGUF_ENGINES, OFF, Engine, Sampler, SamplingSettings, gc_paused, is_url, wait_briefly
 from halo_forge.models.built_in import MODELS, BuiltInModel, cached
 from halo_forge.models.directories import is_hub_id, model_directory, models_in, short_name
 from halo_forge.models.gguf import file_size
 from halo_forge.models.gpu import machine_gpu
 from halo_forge.models.gpu_advice import install_extra, unused_gpu
+from halo_forge.models.hub_gguf import HubGGUF
 from halo_forge.models.openai.address import EXAMPLE, Address, api_key, parse_addresses
 from halo_forge.models.packages import not_installed
 
@@ -51,6 +53,7 @@ _WITH_OPTIONS = (*GGUF_ENGINES, "vllm")
 _LATER_SETTINGS = (*OFF, "thinking", "reasoning_effort", "request_fields")  # newer than the plug-in API
 _IN_PROCESS = (*GGUF_ENGINES, "scripted", *_DIRECTORY_ENGINES)
 _LONGEST_SHOWN = 200
+_HUB_PREFIX = re.compile(r"^(hf|huggingface)\.co/", re.IGNORECASE)  # as Ollama writes a hub's model
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,8 +62,7 @@ class ModelSource:
 
     name: str  # short, for tables
     engine: str
-    # its file or directory; `None` for a built-in model that is not downloaded yet, and for models of a hub or
-    # a server
+    # its file or directory; `None` for a GGUF file that is not fetched yet, a hub's directory, and a server's model
     path: Path | None = None
     built_in: BuiltInModel | None = None
     address: Address | None = None
@@ -68,6 +70,7 @@ class ModelSource:
     hub_id: str | None = None
     why: str = ""  # the kind of model, which explains the choice of engine; empty if the user chose the engine
     otherwise: str | None = None  # the engine to use if `engine` cannot run this particular model
+    hub_gguf: HubGGUF | None = None  # `hub_id` is only for directories of weights
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +94,7 @@ def _llamacpp(request: EngineRequest) -> Engine:
 
     source = request.source
     assert source.path is not None
-    return LlamaCppEngine(
+    engine = LlamaCppEngine(
         source.path,
         request.settings,
         request.longest_prompt,
@@ -100,6 +103,9 @@ def _llamacpp(request: EngineRequest) -> Engine:
         build=program.build() if source.engine == program.NAME else library.build(),
         options=LlamaOptions.parse(request.options),
     )
+    if source.hub_gguf is not None:
+        engine.info = replace(engine.info, source=str(source.hub_gguf))
+    return engine
 
 
 def _directory_engine(request: EngineRequest) -> Engine:
@@ -110,12 +116,10 @@ def _directory_engine(request: EngineRequest) -> Engine:
     with gc_paused():
         module = import_module(f"halo_forge.models.{engine}.engine")
     engine_class: Callable[..., Engine] = getattr(module, _DIRECTORY_ENGINES[engine])
-    from halo_forge.models.hub import fetch
-
     path = source.path
     if path is None:
         assert source.hub_id is not None
-        path = fetch(source.hub_id)
+        path = hub.fetch(source.hub_id)
     options: dict[str, object] = {"options": request.options} if engine in _WITH_OPTIONS else {}
     if engine == "openvino":  # the only one that works on the weights when it is opened
         options["dry_run"] = request.dry_run
@@ -196,9 +200,17 @@ def find_model(model: str, engine: str = AUTO) -> ModelSource:
     able_engines = next(
         (group for group in (GGUF_ENGINES, _DIRECTORY_ENGINES) if source.engine in group), (source.engine,)
     )
+    if engine in GGUF_ENGINES and source.hub_id is not None:
+        raise ModelError(f"engine {engine} needs a GGUF file; name its type, as in {source.hub_id}:Q4_K_M")
     if engine not in able_engines and engine in ENGINES:
         raise ModelError(f"engine {engine} cannot run '{model}'; leave --engine out to get {source.engine}")
     return replace(source, engine=engine, otherwise=None, why="")
+
+
+def with_file(source: ModelSource, path: Path) -> ModelSource:
+    """`source` with its downloaded GGUF file. The file's size may change the engine, unless the user chose that."""
+    source = replace(source, path=path)
+    return _for_gguf(source) if source.why and source.engine == "llamacpp" else source
 
 
 def check_request(request: EngineRequest) -> None:
@@ -224,6 +236,7 @@ def _require_engine(source: ModelSource) -> None:
         # A mistyped path such as models/tuned looks like a hub id.
         model = f"model {source.name}"
         if source.hub_id is not None:
+            hub.refuse_gguf_repository(source.hub_id)  # it needs no extra
             model = f"there is no model directory '{source.hub_id}'; a hub's model of that name"
         raise ModelError(
             f"{model} needs engine {engine}, and {' and '.join(missing)} cannot be imported; "
@@ -234,11 +247,12 @@ def _require_engine(source: ModelSource) -> None:
 def open_engine(request: EngineRequest) -> Engine | Sampler:
     """Open the engine that ``request.source`` names. The engine ``scripted`` and some plug-ins return a `Sampler`.
 
-    A built-in model has to be downloaded first (`halo_forge.models.built_in.fetch`).
+    A GGUF file has to be downloaded first (`halo_forge.runs.inputs.fetched`).
     """
     source = request.source
-    if source.built_in is not None and source.path is None:
-        raise ModelError(f"model {source.name} has not been fetched; run: halo-forge models pull {source.name}")
+    if (source.built_in or source.hub_gguf) and source.path is None:
+        name = source.hub_gguf or source.name
+        raise ModelError(f"model {name} has not been fetched; run: halo-forge models pull {name}")
     check_request(request)
     if source.engine not in ENGINES:
         (point,) = entry_points(group=ENTRY_POINTS, name=source.engine)
@@ -370,15 +384,33 @@ def _local_or_hub_model(model: str) -> ModelSource:
         return ModelSource(path.stem, "llamacpp", path, why="a GGUF file")
     if (found := model_directory(path)) is not None:
         return _for_weights(short_name(found), f"a model's directory, {found}", found)
-    if not os.path.isdir(path) and is_hub_id(model) and not os.path.isdir(path.parent) and path.suffix != ".gguf":
-        return _for_weights(path.name, "no file here, so a hub's model", hub_id=model)
+    if not os.path.exists(path) and (source := _hub_model(model)) is not None:
+        return source
     raise ModelError(_unknown_model_message(model, path))
+
+
+def _hub_model(model: str) -> ModelSource | None:
+    """The hub's model of that name; ``None`` if it is rather a mistyped path."""
+    name = _HUB_PREFIX.sub("", model)
+    if (gguf := HubGGUF.parse(name)) is not None:
+        return ModelSource(gguf.short_name, "llamacpp", hub_gguf=gguf, why="a GGUF file of the hub")
+    if os.path.isdir(os.path.dirname(model)) or name.endswith(".gguf"):
+        return None
+    if is_hub_id(name):
+        return _for_weights(os.path.basename(name), "no file here, so a hub's model", hub_id=name)
+    repository, _, revision = name.partition(":")[0].partition("@")
+    if is_hub_id(repository) and revision:
+        raise ModelError(
+            f"there is no model directory '{model[:_LONGEST_SHOWN]}', and a hub id cannot have a revision; run "
+            f"`hf download {repository} --revision {revision[:_LONGEST_SHOWN]}`, and give the downloaded model's path"
+        )
+    return None
 
 
 def _unknown_model_message(model: str, path: Path) -> str:
     known = (
-        f"{', '.join(MODELS)} (built in), a .gguf file, a model's directory, a hub id, a server such as {EXAMPLE}, "
-        "or scripted:FILE"
+        f"{', '.join(MODELS)} (built in), a .gguf file, a model's directory, a hub id (OWNER/NAME, or "
+        f"OWNER/NAME:Q4_K_M for a GGUF file), a server such as {EXAMPLE}, or scripted:FILE"
     )
     if os.path.isdir(path):
         inside = [*sorted(path.glob("*.gguf")), *models_in(path)]

@@ -1,21 +1,24 @@
-"""Loads the inputs that a spec names: its problems, its few-shot examples, and the weights of a built-in model."""
+"""Loads the inputs that a spec names: its problems, its few-shot examples, and the file of a GGUF model."""
 
 from __future__ import annotations
 
 import tempfile
 import threading
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge._util.files import Source, open_file, read_text
+from halo_forge._util.text import format_bytes
 from halo_forge.errors import ModelError, ProblemFileError, UserError
 from halo_forge.events import Listener, Note, Waiting, waiting
+from halo_forge.models import hub
 from halo_forge.models.base import FewShot
 from halo_forge.models.built_in import MODELS, BuiltInModel, cached, fetch
-from halo_forge.models.registry import ModelSource
+from halo_forge.models.hub_gguf import HubGGUF
+from halo_forge.models.registry import ModelSource, with_file
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.registry import load_rows
 from halo_forge.problems.selection import Selection
@@ -89,24 +92,41 @@ def id_file(ids: Iterable[str]) -> Iterator[str]:
         yield file.name
 
 
+@contextmanager
+def _download_progress(name: str, total_bytes: int, listener: Listener) -> Iterator[Callable[[int], None]]:
+    """Show a download until the context ends. The function that it yields takes the bytes so far."""
+    title, reported_at = f"fetching {name} ({format_bytes(total_bytes)})", time.monotonic()
+
+    def report(done: int) -> None:
+        nonlocal reported_at
+        if time.monotonic() - reported_at >= _REPORT_EVERY_S:
+            reported_at = time.monotonic()
+            listener(Waiting(title, done, total_bytes))
+
+    with waiting(listener, title, total_bytes):
+        yield report
+
+
 def pulled(model: BuiltInModel, listener: Listener, cancel: threading.Event) -> Path:
     """The file with a built-in model's weights, downloaded unless it is cached."""
     if (path := cached(model)) is not None:
         return path
-    title, reported_at = f"fetching {model.name} ({model.size_bytes / 1e6:.0f} MB)", time.monotonic()
+    with _download_progress(model.name, model.size_bytes, listener) as report:
+        return fetch(model, lambda done, total: report(done), cancel)
 
-    def report(done: int, total: int) -> None:
-        nonlocal reported_at
-        if time.monotonic() - reported_at >= _REPORT_EVERY_S:
-            reported_at = time.monotonic()
-            listener(Waiting(title, done, total))
 
-    with waiting(listener, title, model.size_bytes):
-        return fetch(model, report, cancel)
+def _pulled_from_hub(model: HubGGUF, listener: Listener, cancel: threading.Event) -> Path:
+    download = hub.find_gguf(model)
+    if (path := download.cached) is not None:
+        return path
+    with _download_progress(str(model), sum(download.parts.values()), listener) as report:
+        return download.fetch(report, cancel)
 
 
 def fetched(source: ModelSource, listener: Listener, cancel: threading.Event) -> ModelSource:
-    """Download the built-in model of `source`, or its fallback if that fails, and return `source` with the path."""
+    """`source` with the path of its GGUF file, downloaded if necessary. A built-in model may become its fallback."""
+    if source.hub_gguf is not None and source.path is None:
+        return with_file(source, _pulled_from_hub(source.hub_gguf, listener, cancel))
     model = source.built_in
     if model is None:
         return source
@@ -163,11 +183,10 @@ def refuse_untrainable(source: ModelSource) -> None:
 def trainable(source: ModelSource, listener: Listener, cancel: threading.Event) -> Path:
     """The directory of a model's weights, fetched or unpacked if needed."""
     from halo_forge.models.dequantize import dequantized
-    from halo_forge.models.hub import fetch
 
     refuse_untrainable(source)
     if source.hub_id is not None:
-        return fetch(source.hub_id)
+        return hub.fetch(source.hub_id)
     path = fetched(source, listener, cancel).path
     assert path is not None
     return path if path.is_dir() else dequantized(path)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import resource
+import threading
 from collections.abc import Iterator
 from importlib.metadata import version
 from pathlib import Path
@@ -11,11 +12,18 @@ import pytest
 from packaging.version import Version
 
 from halo_forge.errors import ModelError
-from halo_forge.models.hub import fetch
+from halo_forge.events import ignore
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.hub import cached, fetch
+from halo_forge.models.preview import local_path, missing_download
+from halo_forge.models.registry import EngineRequest, check_request, find_model
+from halo_forge.runs.inputs import fetched
 from support.loopback_hub import Trouble, hub_with
 
 USUAL = {"org/tiny/config.json": b"{}", "org/tiny/model.safetensors": bytes(range(256)) * 400}
 COPIES = {"org/tiny/original/model.safetensors": b"copy", "org/tiny/consolidated.safetensors": b"copy"}
+PARTS = ["Q8_0/tiny-Q8_0-00001-of-00002.gguf", "Q8_0/tiny-Q8_0-00002-of-00002.gguf"]
+GGUF = {f"org/tiny/{name}": name.encode() * 100 for name in (*PARTS, "tiny-Q4_0.gguf", "mmproj-Q8_0.gguf")}
 
 
 @pytest.fixture
@@ -91,6 +99,57 @@ def test_a_full_disk(trouble: Trouble, tmp_path: Path) -> None:
         resource.setrlimit(resource.RLIMIT_FSIZE, before)
     assert "the disk is too full" in said
     assert str(tmp_path) in said
+
+
+def test_the_parts_of_one_type_are_fetched_and_then_need_no_hub(
+    files: dict[str, bytes], trouble: Trouble, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    files |= GGUF
+    source = find_model("org/tiny:q8_0", "llamacpp")
+    download = missing_download(source)
+    assert download is not None
+    assert (download.size_bytes, trouble.sent) == (6800, [])
+    path = fetched(source, ignore, threading.Event()).path
+    assert trouble.sent == PARTS
+    assert cached() == [("org/tiny:Q8_0", 6800, path)]
+
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
+    assert missing_download(source) is None
+    assert fetched(source, ignore, threading.Event()).path == local_path(source) == path
+    with pytest.raises(ModelError, match="not in the local cache and the hub cannot be reached"):
+        missing_download(find_model("org/tiny:Q4_0", "llamacpp"))
+
+
+def test_a_repository_of_gguf_files_needs_a_type(
+    files: dict[str, bytes], trouble: Trouble, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    del files["org/tiny/model.safetensors"]
+    files |= GGUF
+    assert complaint().endswith("as in org/tiny:Q4_0. It has Q4_0 (1 kB), Q8_0 (7 kB)")
+    monkeypatch.setattr("halo_forge.models.packages.find_spec", lambda name: None)  # torch would not help
+    source = find_model("org/tiny")
+    with pytest.raises(ModelError, match="has only GGUF files"):
+        check_request(EngineRequest(source, SamplingSettings(), 10))
+    with pytest.raises(ModelError, match="has only GGUF files"):
+        missing_download(source)
+    assert trouble.sent == []
+
+
+def test_a_repository_without_weights_is_no_model(files: dict[str, bytes], trouble: Trouble) -> None:
+    del files["org/tiny/model.safetensors"]
+    assert "has no weights" in complaint()
+    assert cached() == []
+
+
+def test_what_a_killed_download_has_left_is_mentioned(
+    trouble: Trouble, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    blobs = tmp_path / "models--org--tiny" / "blobs"
+    blobs.mkdir(parents=True)
+    (blobs / "0123.89abcdef.incomplete").write_bytes(bytes(5000))
+    assert fetch("org/tiny") == fetch("org/tiny")
+    assert caplog.text.count("unfinished downloads take 5 kB") == 1
+    assert str(blobs) in caplog.text
 
 
 def complaint() -> str:

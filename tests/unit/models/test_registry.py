@@ -143,7 +143,8 @@ def test_who_else_can_run_it(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(find_spec("vllm") is not None, reason="vllm is installed")
-def test_vllm_has_to_be_installed() -> None:
+def test_vllm_has_to_be_installed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
     with pytest.raises(ModelError, match=r"needs engine vllm, and .* cannot be imported; to install it: \w"):
         open_sampler(EngineRequest(find_model("org/some-model", "vllm"), SamplingSettings(), 10))
 

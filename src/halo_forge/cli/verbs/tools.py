@@ -122,7 +122,7 @@ def list_models() -> None:
     from halo_forge.report.terminal import plain_table
 
     table = plain_table("model", "size", "where")
-    table.columns[-1].overflow = "fold"
+    table.columns[0].overflow = table.columns[-1].overflow = "fold"
     for name, model in MODELS.items():
         path = cached(model)
         where = f"not fetched yet (halo-forge models pull {name})" if path is None else str(path)
@@ -131,13 +131,17 @@ def list_models() -> None:
         table.add_row(found.hub_id, f"{found.size_bytes / 1e6:.0f} MB", str(found.path))
     out().print(table)
     out().print(
-        "\nYour own: --model FILE.gguf, a model's or an adapter's directory, a hub id, or a server: "
-        "--model http://localhost:8000/v1",
+        "\nYour own: --model FILE.gguf, OWNER/NAME:Q4_K_M, a model's or an adapter's directory, a hub id, or a "
+        "server: --model http://localhost:8000/v1",
     )
 
 
 @models.command()
-def pull(name: Annotated[str, typer.Argument(metavar="MODEL", help="A built-in one, or a hub id.")]) -> None:
+def pull(
+    name: Annotated[
+        str, typer.Argument(metavar="MODEL", help="A built-in one, a hub id, or OWNER/NAME:TYPE for a GGUF file.")
+    ],
+) -> None:
     """Fetch a built-in model, or one from the hub."""
     from halo_forge.cli.terminal import err, out, stoppable
     from halo_forge.errors import UserError
@@ -151,10 +155,12 @@ def pull(name: Annotated[str, typer.Argument(metavar="MODEL", help="A built-in o
     if source.hub_id is not None:
         out().print(str(hub.fetch(source.hub_id)), soft_wrap=True)
         return
-    if source.built_in is None:
+    if source.built_in is not None:
+        source = replace(source, name=name, built_in=MODELS[name])  # not its fallback, even if that is cached
+    elif source.hub_gguf is None:
         raise UserError(f"'{name}' is here or at a server; only {', '.join(MODELS)} and hub ids are fetched")
     with stoppable() as cancel, Display(err()) as display:
-        path = fetched(replace(source, name=name, built_in=MODELS[name]), display, cancel).path
+        path = fetched(source, display, cancel).path
     out().print(str(path), soft_wrap=True)
 
 
