@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from halo_forge.events import Listener, Note
-from halo_forge.models.built_in import cached
 from halo_forge.models.directories import resolve
 from halo_forge.models.hub import fetch
+from halo_forge.models.preview import local_path
 from halo_forge.models.registry import ModelSource
 
 
@@ -36,5 +36,5 @@ def write_gguf(model: Path, file: Path, weights: str, source: ModelSource) -> No
     """
     from halo_forge.models.gguf_export.write import export_gguf
 
-    original = cached(source.built_in) if source.built_in is not None else source.path
+    original = local_path(source)
     export_gguf(model, file, weights, original if original is not None and original.is_file() else None)

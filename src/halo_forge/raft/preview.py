@@ -14,9 +14,8 @@ from typing import Any
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import ModelError, pluralise
 from halo_forge.models import gguf
-from halo_forge.models.built_in import cached
 from halo_forge.models.hub import fetch
-from halo_forge.models.preview import engine_plan, missing_download
+from halo_forge.models.preview import engine_plan, local_path, missing_download
 from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, find_model, open_engine
 from halo_forge.plan import Download, DryRun, EnginePlan, Precision, RunPlan
 from halo_forge.raft.agent import check_engines, check_tool_calling, solver_of, student_sampling
@@ -93,8 +92,7 @@ def _opened(
         return EnginePlan(source.engine), [download]
     if source.engine not in ENGINES:
         return EnginePlan(source.engine), []
-    if source.built_in is not None:
-        source = replace(source, path=cached(source.built_in))
+    source = replace(source, path=local_path(source))
     sampling = settings.sampling_settings()
     request = EngineRequest(
         source,
@@ -118,7 +116,7 @@ def _student(
     check_engines(plan)
     if (download := missing_download(source)) is not None:
         return None, EnginePlan(settings.engine), [download]
-    path = source.path if source.built_in is None else cached(source.built_in)
+    path = local_path(source)
     if path is not None and path.is_file():
         return None, EnginePlan(settings.engine, context=gguf.read_header(path).context_length), []
     base = path or fetch(str(source.hub_id))
