@@ -221,9 +221,10 @@ def _up_to_content(lines: Iterator[tuple[int, bytes]]) -> Iterator[tuple[int, by
 def _lines(stream: ByteStream, source: Source) -> Iterator[tuple[int, bytes]]:
     """Yield each line and its number."""
     number = 1
-    while raw := _read(stream.readline, MAX_LINE_BYTES + 1, source, number):
-        if len(raw) > MAX_LINE_BYTES:
-            raise source.bad(f"longer than {MAX_LINE_BYTES // 1024**2} MB; write one object a line", number)
+    while raw := _read(stream.readline, MAX_LINE_BYTES + 1 if source.limits_lines else -1, source, number):
+        if source.limits_lines and len(raw) > MAX_LINE_BYTES:
+            advice = "make this row smaller, or if the line has several rows, write one object a line"
+            raise source.bad(f"longer than {MAX_LINE_BYTES // 1024**2} MB; {advice}", number)
         yield number, raw.removeprefix(BYTE_ORDER_MARK)  # concatenated files have several marks
         number += 1
 

@@ -61,6 +61,7 @@ class Source:
         folder: the real path of the file's directory; ``None`` if the records do not come from a user's file.
         trees: a cache of the project directories that the records refer to.
         objects: a cache of the stored objects that the records refer to, by their names.
+        limits_lines: whether a very long line is refused. A published set may have rows of hundreds of megabytes.
     """
 
     name: str
@@ -70,6 +71,7 @@ class Source:
     folder: Path | None = None
     trees: dict[Path, Tree] = field(default_factory=dict, compare=False)
     objects: dict[str, bytes] = field(default_factory=dict, compare=False)
+    limits_lines: bool = True
 
     def bad(self, what: str, where: int | Item | None = None) -> UserError:
         """An error with the message `what`, about a line, an item or the whole file."""

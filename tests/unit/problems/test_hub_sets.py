@@ -20,6 +20,7 @@ from pyarrow import parquet
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems, registry
 from halo_forge.problems.benchmarks import BENCHMARKS
+from halo_forge.problems.hub import HubSet
 from halo_forge.problems.selection import Selection
 from halo_forge.types import Language, TestStyle
 from support.loopback_hub import REVISION, Trouble, hub_with
@@ -278,3 +279,10 @@ def test_a_split_that_only_some_configurations_have(serve: Serve) -> None:
     with serve(files, {name: {"configs": configs}}):
         assert [one.id for one in load_problems("deepcoder:test").problems] == ["lcbv5-test", "codeforces-test"]
         assert len(load_problems("deepcoder:train").problems) == 3
+
+
+def test_a_row_of_a_hubs_set_may_be_longer_than_one_of_a_file(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("halo_forge._util.files.MAX_LINE_BYTES", 1000)
+    row = {"prompt": "x" * 2000}
+    with serve({"datasets/org/large/test.jsonl": json.dumps(row).encode()}):
+        assert [record.data for record in HubSet("org/large", REVISION, ("test.jsonl",)).records()] == [row]

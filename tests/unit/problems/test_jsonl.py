@@ -330,7 +330,7 @@ class TestFaults:
         monkeypatch.setattr(problem_files, "MAX_LINE_BYTES", 2 * 1024**2)
         path = tmp_path / "p.jsonl"
         path.write_bytes(gzip.compress(b" " * 3 * 1024**2))
-        assert fault(path) == f"{path}:1: longer than 2 MB; write one object a line"
+        assert fault(path).startswith(f"{path}:1: longer than 2 MB; make this row smaller")
 
     def test_a_list_too_long_to_hold(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(problem_files, "MAX_LINE_BYTES", 2 * 1024**2)
