@@ -87,6 +87,7 @@ class Progress:
         steps: the replies that an agent has got in this session.
         playing: the episodes that are being played, in the order in which they started.
         endings: how the episodes so far ended, with their counts, including those of earlier sessions.
+        outage_s: for how long the model's server has been down. Meanwhile the speed and the time left are ``None``.
     """
 
     total: int
@@ -102,6 +103,7 @@ class Progress:
     activities: tuple[str, ...] = ()
     playing: tuple[EpisodeProgress, ...] = ()
     endings: tuple[tuple[Ending, int], ...] = ()
+    outage_s: float | None = None
 
 
 @dataclass(frozen=True, slots=True)

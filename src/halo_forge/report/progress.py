@@ -221,6 +221,8 @@ def _wrapped(parts: list[Text], room: int) -> Text:
 def _pace(progress: Progress) -> list[str]:
     rate, remaining = progress.tokens_per_second, progress.seconds_left
     parts = [] if rate is None else [f"{rate:.0f} tokens/s"]
+    if progress.outage_s is not None:
+        parts.append(with_clock("waiting for the server", progress.outage_s))
     if progress.steps:
         parts.append(pluralise(progress.steps, "step"))
     if remaining is not None:

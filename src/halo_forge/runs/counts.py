@@ -20,6 +20,7 @@ from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 
 _REPORT_EVERY_S = 0.2
 _FIRST_ESTIMATE_S = 3.0
+_SHORTEST_OUTAGE_S = 2.0  # that is shown; one retried request is no outage
 _COMMAND_CHARS = 300  # more than a terminal's line; a command may hold a whole file
 _INTERIM_MAX_AGE_S = 1.0  # an `InterimResults` is reused for this long
 
@@ -47,6 +48,7 @@ class Counts:
         tokens: tokens that this session generated.
         steps: replies that an agent got in this session.
         is_busy: whether judging waits for other work on the machine.
+        outage_s: for how long the model's server has been down; ``None`` while it works.
         activities: what is being set up for judging now, in words.
         try_number: the try that is being counted, from 1.
         endings: of the episodes so far, including those of earlier sessions.
@@ -64,6 +66,7 @@ class Counts:
     steps: int = 0
     last_sample_at: float | None = None
     is_busy: Callable[[], bool] = lambda: False
+    outage_s: Callable[[], float | None] = lambda: None
     activities: Callable[[], tuple[str, ...]] = tuple
     judged_at_last_sample: int = 0  # `judged_now` when the last sample was generated
     started: float = field(default_factory=time.monotonic)
@@ -167,20 +170,23 @@ class Counts:
         with self._lock:
             playing = tuple(self._playing.values())
             endings = tuple((ending, self.endings[ending]) for ending in Ending if self.endings[ending])
+        outage_s = self.outage_s() or 0.0
+        is_down = outage_s >= _SHORTEST_OUTAGE_S
         return Progress(
             total=self.total,
             generated=self.already_generated + self.generated_now if self.to_generate else None,
             judged=self.already_judged + self.judged_now,
             unscored=self.unscored,
             standing=self.interim_results(fresh=fresh),
-            tokens_per_second=self.tokens_per_second,
-            seconds_left=self.seconds_left,
+            tokens_per_second=None if is_down else self.tokens_per_second,
+            seconds_left=None if is_down else self.seconds_left,
             is_busy=self.is_busy(),
             activities=self.activities(),
             try_number=self.try_number,
             steps=self.steps,
             playing=playing,
             endings=endings,
+            outage_s=outage_s if is_down else None,
         )
 
 

@@ -173,3 +173,15 @@ def test_a_wait_shows_a_clock_although_its_sender_is_blocked(
         while not re.search(r"loading … 0:(?!00)\d\d", shown.getvalue()):
             assert time.monotonic() < until
             time.sleep(0.05)
+
+
+def test_while_the_server_is_down_the_wait_replaces_the_pace() -> None:
+    counts = after(50.0, Counts(total=100, to_generate=100, outage_s=lambda: 65.0), 25, 1)
+    console = Console(file=io.StringIO(), width=100, record=True)
+    console.print(render(counts.progress(), 100))
+    for shown in (line_of(counts.progress()), console.export_text()):
+        assert "waiting for the server … 1:05" in shown
+        assert "tokens/s" not in shown
+        assert "left" not in shown
+    counts.outage_s = lambda: None
+    assert "tokens/s" in line_of(counts.progress())

@@ -111,6 +111,7 @@ class ServerClient:
         self.retry = retry
         self._last_answer = self._last_event = time.monotonic()
         self._streams = 0  # answers that are arriving
+        self._failing_since = -math.inf  # the first failure after the server last sent anything
         self._key = key
         self._warned_at = -math.inf
         self._is_local = address.is_local
@@ -118,6 +119,11 @@ class ServerClient:
         # One client for each concurrent request: a shared connection pool checks every connection on each request.
         # With 128 open connections that took 7 ms of CPU time a request, against 1.5 ms this way.
         self._idle: list[httpx.AsyncClient] = []
+
+    @property
+    def outage_s(self) -> float | None:
+        """For how long every request has failed; ``None`` while the server works. Any thread may read it."""
+        return time.monotonic() - self._failing_since if self._failing_since > self._last_event else None
 
     async def request(
         self,
@@ -162,6 +168,8 @@ class ServerClient:
                 if failures_alone >= retry.max_attempts or failed_answers >= retry.max_failed_answers:
                     raise NoAnswer(f"the server failed each time it was asked: {error}") from error
                 is_up = self._streams or isinstance(error, AnswerFailed)
+                if not is_up and self.outage_s is None:
+                    self._failing_since = now
                 outage_s = 0.0 if is_up else now - max(first_failure, self._last_answer)
                 how = None
                 if outage_s >= retry.max_outage_s:
