@@ -274,6 +274,11 @@ def omitted_settings(sampler: Engine | Sampler) -> tuple[str, ...]:
     return getattr(sampler, "omitted_settings", ())
 
 
+def outage_s(engine: Engine | Sampler) -> float | None:
+    """For how many seconds the engine's server has been down; ``None`` if it works, or if there is none."""
+    return getattr(engine, "outage_s", None)
+
+
 def capabilities(engine: Engine | Sampler) -> Capabilities:
     """What an engine can do in long conversations."""
     stated: Capabilities | None = former.renamed_attribute(engine, "capabilities")

@@ -29,6 +29,7 @@ from halo_forge.models.base import (
     Sampler,
     capabilities,
     omitted_settings,
+    outage_s,
     runs_on_this_cpu,
 )
 from halo_forge.models.defaults import described, with_model_sampling
@@ -346,6 +347,7 @@ class FromModel:
                 if counts.already_generated:
                     self._listener(Note(f"resuming: {counts.already_generated} of {self.total} samples are there"))
                 self._load(store)
+                counts.outage_s = lambda: outage_s(self._engine)
                 sampler = stack.enter_context(self._open_solver(store, judging, counts))
                 problems = [problem for problem in judging.problems.problems if problem.id in self._asked.problems]
                 generate = partial(generate_missing, sampler, problems, self._spec.samples_each, store, self._cancel)
@@ -413,7 +415,8 @@ class FromModel:
                     return self._generating(store, judging, answers)
 
                 kind, load = self._spec.feedback_kind, partial(self._load, store)
-                later = LaterTries(kind, generate, judging, store, self._listener, self._cancel, load)
+                outage = partial(outage_s, self._engine)
+                later = LaterTries(kind, generate, judging, store, self._listener, self._cancel, load, outage)
                 return later.run(self._asked.of(store.read_judged()), self._spec.most_tries)
         finally:
             identity.add_omitted_settings(store, omitted_settings(self._engine))

@@ -47,6 +47,7 @@ class LaterTries:
 
     Attributes:
         load: loads the model, which a resumed run may not have needed so far.
+        outage_s: for how long the model's server has been down.
     """
 
     kind: Feedback
@@ -56,6 +57,7 @@ class LaterTries:
     listener: Listener
     cancel: threading.Event
     load: Callable[[], None]
+    outage_s: Callable[[], float | None]
 
     def run(self, first: Iterable[JudgedSample], tries: int) -> str | None:
         """Generate and judge the missing samples of tries 2 to `tries`.
@@ -80,7 +82,7 @@ class LaterTries:
         return None
 
     def _round(self, number: int, failures: dict[SampleKey, _Failure], store: RunStore) -> str | None:
-        counts = Counts(total=len(failures), to_generate=0, try_number=number)
+        counts = Counts(total=len(failures), to_generate=0, try_number=number, outage_s=self.outage_s)
         for one in store.read_judged():
             if one.sample.key in failures:
                 counts.resumed(one.sample.key, one.verdict.outcome, one.verdict.wall_s)

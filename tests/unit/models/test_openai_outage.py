@@ -71,6 +71,21 @@ def test_an_outage() -> None:
         draw_through_an_outage(server, 2, 1.0, retry)
 
 
+def test_the_engine_knows_of_an_outage_until_the_server_answers() -> None:
+    seen: list[float | None] = []
+
+    def fails_twice(number: int, body: Body) -> Act:
+        seen.append(engine.outage_s)
+        return error(503, "loading") if len(seen) <= 2 else Act(answer(body))
+
+    retry = RetryPolicy(timeout_s=60.0, first_delay_s=0.01)
+    with serving(fails_twice) as server:
+        engine = OpenAIEngine(parse_address(server.url, {}), SETTINGS, retry=retry)
+        with closing(SingleTurn(engine)) as sampler:
+            assert len(list(sampler.generate([GenerationRequest(PROBLEMS[0], 0, 1)], threading.Event()))) == 1
+    assert [seconds is not None for seconds in (*seen, engine.outage_s)] == [False, True, True, False]
+
+
 @pytest.mark.nightly
 def test_twenty_seconds_in_two_thousand_requests() -> None:
     with serving(stressed) as server:

@@ -119,6 +119,11 @@ class OpenAIEngine:
         return self._asker.format.omitted
 
     @property
+    def outage_s(self) -> float | None:
+        """For how long the server has been down; ``None`` while it works."""
+        return self._client.outage_s
+
+    @property
     def capabilities(self) -> Capabilities:
         return Capabilities(
             lanes=self._lanes,

@@ -16,7 +16,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from halo_forge.errors import EngineError, ModelError, first_line
-from halo_forge.models.base import Capabilities, Engine, capabilities, omitted_settings, split_requests
+from halo_forge.models.base import Capabilities, Engine, capabilities, omitted_settings, outage_s, split_requests
 from halo_forge.models.messages import NOTHING_YET, Reply, Request
 from halo_forge.models.openai.address import Address
 from halo_forge.types import SampleKey
@@ -55,6 +55,12 @@ class SeveralServers:
     def omitted_settings(self) -> tuple[str, ...]:
         """The sampling settings that are left out of requests, because a server refused them."""
         return tuple(dict.fromkeys(name for engine in self._engines for name in omitted_settings(engine)))
+
+    @property
+    def outage_s(self) -> float | None:
+        """For how long all servers have been down; ``None`` while one works."""
+        outages = [seconds for engine in self._engines if (seconds := outage_s(engine)) is not None]
+        return min(outages) if len(outages) == len(self._engines) else None
 
     @property
     def capabilities(self) -> Capabilities:
