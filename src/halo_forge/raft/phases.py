@@ -94,7 +94,7 @@ class Trainer:
     cancel: threading.Event
     progress: TrainingObserver
     measuring: Callable[[Path], AbstractContextManager[None]]
-    prompt_style: Callable[[], PromptStyle]
+    prompt_style: Callable[[], PromptStyle] | None = None
 
     def train(self, base: Path, paths: CyclePaths, settings: TrainSettings, *, trial: bool = False) -> None:
         """Train on the examples of `paths`, and write the adapter, the merged weights and the figures there.
@@ -117,8 +117,9 @@ class Trainer:
             command = ["accelerate.commands.launch", "--num_processes", str(self.processes), "--module", *command]
         with paths.log.open("w+b") as log, self.measuring(paths.energy):
             self._run(command, log.fileno(), paths.log)
-        for name in () if trial else (ADAPTER, FINAL_MODEL):
-            record_style(work / name, self.prompt_style())
+        if not trial and self.prompt_style is not None:
+            for name in (ADAPTER, FINAL_MODEL):
+                record_style(work / name, self.prompt_style())
         for name in () if trial else (ADAPTER, FINAL_MODEL, FIGURES):
             shutil.rmtree(paths.root / name, ignore_errors=True)
             (work / name).replace(paths.root / name)
