@@ -17,6 +17,7 @@ from support.histories import counting_history
 from support.serving import serving
 
 FIRST, SECOND, THIRD, FOURTH, FIFTH = "240e8ef", "19019d6", "aed6375", "a877dbe6", "f7b5bedd"
+SIXTH = "da57dca7"
 AGAIN = "the stored samples are judged again"
 
 
@@ -92,6 +93,22 @@ def test_an_agents_run_resumes_in_the_middle_of_an_episode(old: CommandLine) -> 
     lines = {line["problem_id"]: line for line in old.lines(f"{FOURTH}/agent.samples.jsonl")}
     assert {name: line["outcome"] for name, line in lines.items()} == {"a": "accepted", "b": "no_code", "c": "accepted"}
     assert lines["c"]["episode"]["steps"][3]["calls"][0]["output"] == "exit status 0\nonce\n"
+
+
+def test_a_run_of_version_1_0_resumes_with_its_own_prompts(old: CommandLine) -> None:
+    """It has the first sample of each problem. The mock's answers repeat the prompts that it got."""
+    run = ("benchmark", "run", "-p", "functions.jsonl", "-n", "2", "-o", f"{SIXTH}/functions.json")
+    with serving() as server:
+        refused = old(*run, "-m", server.url, "--prompt-revision", "2")
+        assert "sampling.prompt_revision: 1 there, 2 now" in refused.complaint
+        resumed = old(*run, "-m", server.url)
+    assert resumed.status == 0, resumed.err
+    assert "keeps revision 1 of the prompts" in resumed.err
+    assert "whether the server still has the same weights was not checked" in resumed.err
+    prompts = {
+        (line["problem_id"], line["text"].rpartition(" ")[0]) for line in old.lines(f"{SIXTH}/functions.samples.jsonl")
+    }
+    assert (len(server.asked), len(prompts)) == (3, 3)
 
 
 @pytest.mark.slow

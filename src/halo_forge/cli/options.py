@@ -137,8 +137,8 @@ class ModelOptions(Options):
             "--model",
             "-m",
             metavar="MODEL",
-            help="smollm2-135m (built in), a .gguf file, a directory, a hub id, a server's URL or URL#NAME, or "
-            "scripted:FILE.",
+            help="smollm2-135m (built in), a .gguf file, OWNER/NAME:Q4_K_M, a directory, a hub id, a server's URL or "
+            "URL#NAME, or scripted:FILE.",
             autocompletion=completion.models,
         ),
     ] = None

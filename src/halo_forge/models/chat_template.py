@@ -9,6 +9,7 @@ Limits: conversations with tools are not rendered here.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
@@ -21,6 +22,7 @@ from halo_forge.types import JSONObject
 QUESTION: list[JSONObject] = [{"role": "user", "content": "a question"}]
 OTHER_RENDERING = "%s renders the chat template differently from transformers, which may change the score: %s"
 _ANSWER = "an answer"
+_OWN_DATE = re.compile(r"""set date_string = ["']([^"']+)["']""")  # set date_string = "26 Jul 2024"
 _SHOWN = 40  # characters of each side of a difference
 
 Render = Callable[[JSONObject], str | None]
@@ -33,6 +35,12 @@ class ChatTemplate:
     def __init__(self, source: str, *, bos_token: str = "", eos_token: str = "") -> None:
         self._source = source
         self._tokens = {"bos_token": bos_token, "eos_token": eos_token}
+
+    @property
+    def own_date(self) -> JSONObject:
+        """The variable for a template's fixed date, as Llama 3.1 has one. llama.cpp would replace it by today's."""
+        found = None if "strftime_now" in self._source else _OWN_DATE.search(self._source)
+        return {} if found is None else {"date_string": found[1]}
 
     def question(self, variables: JSONObject) -> str | None:
         """A `Render`."""

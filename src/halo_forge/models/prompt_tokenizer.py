@@ -74,7 +74,11 @@ class PromptTokenizer:
         """The prompts that the model gets, and why."""
         if self.style is not PromptStyle.CHAT:
             return self._choice
-        return replace(self._choice, thinking=thinking_in_effect(self.settings, self._question))
+        choice = replace(self._choice, thinking=thinking_in_effect(self.settings, self._question))
+        rendered = self._question(self.settings.template_arguments)
+        if rendered is not None and QUESTION[0]["content"] not in rendered:  # some templates for images take no text
+            return replace(choice, warning="the chat template leaves the question out; give --prompt-style completion")
+        return choice
 
     def _question(self, variables: JSONObject) -> str | None:
         try:

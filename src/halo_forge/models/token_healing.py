@@ -20,6 +20,7 @@ from halo_forge.types import FinishReason
 
 PROBES = ("x\n", "x\n   ")
 """Two texts that have equally many tokens if the tokenizer joins a line break with the indentation after it."""
+PROBE_TOKENS = range(2, 5)  # that the first of them can have, with a token for the start of a text
 _INDENTATION = "    "
 
 

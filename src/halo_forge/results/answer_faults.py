@@ -7,6 +7,7 @@ run on every failed sample of a result, so they are cheap patterns, and in doubt
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from enum import StrEnum
 
 from halo_forge.answers.extract.completions import is_chat_answer
@@ -46,20 +47,31 @@ _LOOP_UNIT, _LOOP_REPEATS, _LOOP_WINDOW = 50, 4, 3000  # the last characters, ho
 _NUMBER = re.compile(r"\d+")  # a loop may count
 _MAX_DEFINITIONS = 10  # that are looked at in one answer
 
-# What may stand in a body that does nothing: a docstring, comments and placeholders.
-_PYTHON_NOTHING = (
-    r"(?:\s+|#[^\n]*|[rR]?(?P<quote>\"{3}|'{3})(?s:.*?)(?P=quote)|pass\b|\.\.\.|raise NotImplementedError[^\n]*)*+"
+
+@dataclass(frozen=True, slots=True)
+class _FunctionSyntax:
+    """Patterns for the parts of a function that follow its name."""
+
+    signature: re.Pattern[str]
+    nothing: re.Pattern[str]  # one piece of a body that does nothing: white space, a comment or a placeholder
+    end: re.Pattern[str]
+
+    def is_empty_from(self, text: str, position: int) -> bool:
+        while (piece := self.nothing.match(text, position)) is not None:
+            position = piece.end()
+        return self.end.match(text, position) is not None
+
+
+_PYTHON = _FunctionSyntax(
+    signature=re.compile(r'\s*\([^"#]{0,1000}?\)[^:\n]{0,200}:'),  # (a, b) -> int:
+    nothing=re.compile(r"""\s+|#[^\n]*|[rR]?("{3}|'{3}).*?\1|pass\b|\.\.\.|raise NotImplementedError[^\n]*""", re.S),
+    end=re.compile(r"\Z|```|(?<=\n)\S"),
 )
-_BRACES_NOTHING = r"(?:\s+|//[^\n]*|/\*(?s:.*?)\*/|\.\.\.)*+"
-_EMPTY_BODY = {
-    True: re.compile(rf"{_PYTHON_NOTHING}(?:\Z|```|(?<=\n)\S)"),
-    False: re.compile(rf"{_BRACES_NOTHING}(?:\Z|```|\}})"),
-}
-"""Whether the language is Python -> the rest of a function that has no body."""
-_SIGNATURE = {
-    True: re.compile(r"\s*\([^\"#]{0,1000}?\)[^:\n]{0,200}:"),  # (a, b) -> int:
-    False: re.compile(r"\s*\([^;{}]{0,1000}\)[^;{}\n]{0,200}\s*\{"),  # (int a) const {
-}
+_BRACES = _FunctionSyntax(
+    signature=re.compile(r"\s*\([^;{}]{0,1000}\)[^;{}\n]{0,200}\s*\{"),  # (int a) const {
+    nothing=re.compile(r"\s+|//[^\n]*|/\*.*?\*/|\.\.\.", re.S),
+    end=re.compile(r"\Z|```|\}"),
+)
 
 
 def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault | None:
@@ -99,6 +111,7 @@ def _lacks_body(problem: Problem, sample: Sample) -> bool:
     text, is_python = sample.text, problem.language is Language.PYTHON
     if problem.language is Language.BASH:
         return False
+    syntax = _PYTHON if is_python else _BRACES
     starts = [0] if sample.form is SampleForm.COMPLETION else []
     if problem.entry_point is not None:
         name = f"def {problem.entry_point}" if is_python else f" {problem.entry_point}"
@@ -107,9 +120,9 @@ def _lacks_body(problem: Problem, sample: Sample) -> bool:
             if (position := text.find(name, position)) < 0:
                 break
             position += len(name)
-            if (signature := _SIGNATURE[is_python].match(text, position)) is not None:
+            if (signature := syntax.signature.match(text, position)) is not None:
                 starts.append(signature.end())
-    return bool(starts) and all(_EMPTY_BODY[is_python].match(text, start) for start in starts)
+    return bool(starts) and all(syntax.is_empty_from(text, start) for start in starts)
 
 
 def remedy(fault: AnswerFault, result: Result) -> str:

@@ -24,6 +24,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any
 
+from halo_forge.answers.extract.completions import is_chat_answer, up_to_its_end
 from halo_forge.errors import JudgeError, UserError, quote
 from halo_forge.judge import Judge
 from halo_forge.judge.client import default_workers
@@ -172,9 +173,11 @@ class _Batch:
             names = ", ".join(map(quote, sorted(columns))) or "none"
             raise UserError(f"the data set has no column {' or '.join(map(repr, TEST_KEYS))}, only {names}; add one")
         are_code = columns.get("prompt_is_code", [False] * len(rows))
-        for row in batch.answers:
-            if are_code[row] and isinstance(prompts[row], str):
-                batch.answers[row] = f"{prompts[row]}{batch.answers[row]}"
+        for row, answer in batch.answers.items():
+            problem = batch.problems[row]
+            is_body = problem.prompt_starts_program and answer.lstrip("\n").startswith(("  ", "\t"))
+            if prompts[row] == problem.prompt and (are_code[row] or is_body) and not is_chat_answer(answer):
+                batch.answers[row] = problem.program_of(up_to_its_end(problem, answer))
         return batch
 
     def judged(self, *, again: bool = False) -> dict[int, Verdict]:

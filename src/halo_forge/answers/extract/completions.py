@@ -18,7 +18,7 @@ from itertools import islice
 from halo_forge import thinking
 from halo_forge.answers.extract.code import Code
 from halo_forge.answers.extract.literals import open_literal, without_literals
-from halo_forge.languages import Language, Syntax
+from halo_forge.languages import Language
 from halo_forge.types import Problem, Sample, SampleForm
 
 _FENCE = "```"
@@ -33,6 +33,7 @@ _STRUCTURE = re.compile(r"(?P<open>[(\[{])|(?P<close>[)\]}])|\\\r?\n|\n(?P<unind
 _IMPORT = re.compile(r"\s*(?:from[ \t]+[\w.]+[ \t]+)?import[ \t]")
 # Statements that the function may need without naming anything that they define.
 _SET_UP = re.compile(r"\s*(?:from[ \t]+[\w.]+[ \t]+import[ \t]+\*|(?:sys\.)?setrecursionlimit\()")
+_CALLED = re.compile(r"(?<![\w$])([\w$]++)\(")  # "total" in "long total(int n) {"
 _NO_DEFINITION = r"(?:if|else|for|while|match|switch|return)\b"
 
 
@@ -107,7 +108,7 @@ def _needed_statements(problem: Problem, body: str, rest: str) -> str:
 def _provided_names(statement: Code, variables: set[str], entry_point: str | None) -> set[str]:
     """The names that a statement defines, or whose values it may change, such as ``memo`` in ``memo[0] = 1``."""
     if _IMPORT.match(statement.masked):
-        return statement.words
+        return statement.words - {"from", "import", "as", "include"}  # the last is among the words of all code
     if statement.name is not None:
         return statement.defined
     if entry_point is not None and f"{entry_point}(" in statement.masked:  # an example of its use
@@ -140,15 +141,23 @@ def as_written(problem: Problem, sample: Sample) -> Sample:
         return sample
     if is_chat_answer(sample.text):
         return replace(sample, form=SampleForm.SOLUTION)
-    if problem.language.about.syntax is Syntax.PYTHON or not problem.prompt.rstrip().endswith("{"):
-        return sample
-    if problem.entry_point is None or problem.entry_point not in sample.text:
+    name = _open_function(problem)
+    if name is None or name not in sample.text:
         return sample
     masked = without_literals(sample.text, problem.language)
-    if not _starts_function_again(masked, problem.entry_point):
+    if not _starts_function_again(masked, name):
         return sample
     unclosed = masked.count("{") - masked.count("}") if str(problem.tests).lstrip().startswith("}") else 0
     return replace(sample, text=sample.text + "\n}" * unclosed, form=SampleForm.SOLUTION)
+
+
+def _open_function(problem: Problem) -> str | None:
+    """The name of the function whose opening brace ends the prompt; ``None`` if it ends otherwise."""
+    last_line = problem.prompt.rstrip().rpartition("\n")[2]
+    if problem.language is Language.PYTHON or not last_line.endswith("{"):
+        return None
+    called = _CALLED.search(last_line)
+    return problem.entry_point or (called and called[1])
 
 
 def _starts_function_again(masked: str, name: str) -> bool:

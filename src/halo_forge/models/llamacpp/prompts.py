@@ -23,8 +23,8 @@ class GgufPrompts:
     """How a GGUF file is prompted.
 
     Attributes:
-        variables: for the chat template. llama.cpp switches thinking on unless it is told otherwise, so they include
-            the template's own default.
+        variables: for the chat template. llama.cpp switches thinking on and sets today's date unless it is told
+            otherwise, so they include the template's own defaults.
     """
 
     def __init__(self, path: Path, header: GGUFHeader, options: LlamaOptions, settings: SamplingSettings) -> None:
@@ -40,6 +40,8 @@ class GgufPrompts:
             self.variables, thinking = settings.template_arguments, self._thinks_in_llama_cpp()
         else:
             self.variables = replace(settings, thinking=thinking).template_arguments
+        if not settings.has_first_prompts:
+            self.variables |= self._template.own_date
         self.choice = replace(choice, thinking=thinking)
 
     def _thinks_in_llama_cpp(self) -> bool | None:

@@ -117,7 +117,8 @@ class Asker:
                 probe = Request(replace(request.prompt, text=text, ends_before_code=False), request.first_index)
                 (choice,) = await self._send(probe, form, form.fewest_tokens, test)
                 counts.append(choice.usage.prompt)
-            self._joins_indentation = bool(counts[0]) and counts[0] == counts[1]
+            # Other counts are made up, or are not of the raw text.
+            self._joins_indentation = counts[0] == counts[1] and counts[0] in token_healing.PROBE_TOKENS
 
     async def _until_answered(self, request: Request) -> tuple[RequestFormat, list[Choice]]:
         """The format that the server accepted, and its answers. Raises `NoAnswer` or `Refused` if it gave none."""

@@ -89,7 +89,7 @@ class OpenAIEngine:
             return found, await find_prompts(client, found, settings)
 
         model, prompts = _ask_with_short_retries(address, key, find)
-        model = replace(model, switches_thinking_off=prompts.switches_thinking_off)
+        model = replace(model, template_defaults=prompts.template_defaults)
         self._choice, style = prompts.choice, prompts.choice.style
         self._dry_run = dry_run
         self.settings = servers.accepted_settings(settings, style, model)

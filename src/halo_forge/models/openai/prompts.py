@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 import re
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from halo_forge.errors import ModelError
@@ -37,11 +37,11 @@ class ServedPrompts:
     """How a server's model is prompted.
 
     Attributes:
-        switches_thinking_off: whether requests have to do that, because the server would not follow the template.
+        template_defaults: variables that requests have to set, because the server would not follow the template.
     """
 
     choice: PromptChoice
-    switches_thinking_off: bool = False
+    template_defaults: JSONObject = field(default_factory=dict)
 
 
 async def find_prompts(client: ServerClient, model: ServedModel, settings: SamplingSettings) -> ServedPrompts:
@@ -64,15 +64,19 @@ async def _of_llama_server(
     if choice.style is not PromptStyle.CHAT:
         return ServedPrompts(choice)
 
+    # A server whose thinking is off has been told so by its owner. One whose thinking is on has llama.cpp's default.
+    by_default = thinking_in_effect(settings, template.question)
+    switches_off = settings.thinking is None and by_default is False and not settings.has_first_prompts
+    defaults = {} if settings.has_first_prompts else template.own_date
+    if switches_off:
+        defaults |= SamplingSettings(thinking=False).template_arguments
+
     async def rendered(thinking: bool | None) -> str | None:
-        variables = replace(settings, thinking=thinking).template_arguments
+        variables = defaults | replace(settings, thinking=thinking).template_arguments
         body = {"model": model.name, "messages": QUESTION, "chat_template_kwargs": variables}
         prompt = (await client.look_up(f"{client.root}/apply-template", body)).get("prompt")
         return prompt if isinstance(prompt, str) else None
 
-    # A server whose thinking is off has been told so by its owner. One whose thinking is on has llama.cpp's default.
-    by_default = thinking_in_effect(settings, template.question)
-    switches_off = settings.thinking is None and by_default is False and not settings.has_first_prompts
     thinking = False if switches_off else settings.thinking
     prompt = await rendered(thinking)
     if thinking is None and by_default is not None and prompt is not None:
@@ -80,7 +84,7 @@ async def _of_llama_server(
     reference = replace(settings, thinking=thinking).template_arguments
     if prompt is not None and (difference := template.difference(reference, prompt)) is not None:
         _log.warning(OTHER_RENDERING, f"the server at {client.base}", difference)
-    return ServedPrompts(replace(choice, thinking=thinking), switches_off)
+    return ServedPrompts(replace(choice, thinking=thinking), defaults)
 
 
 def _by_file(model: ServedModel, template: ChatTemplate, otherwise: PromptChoice) -> PromptChoice:

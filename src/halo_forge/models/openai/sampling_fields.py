@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from enum import Enum, auto
 
 from halo_forge.errors import ModelError
@@ -55,8 +54,8 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
         fields["include"] = ["reasoning.encrypted_content"]
     if kind.think_budget is not None and settings.think_budget is not None:
         fields[kind.think_budget] = settings.think_budget
-    if model.switches_thinking_off:
-        fields["chat_template_kwargs"] = replace(settings, thinking=False).template_arguments
+    if model.template_defaults:
+        fields["chat_template_kwargs"] = dict(model.template_defaults)
     if settings.thinking is None or kind.renders_template or api.is_ollamas:
         return fields
     # Each service has its own field for thinking, so all are sent. The reply shows whether one of them worked.

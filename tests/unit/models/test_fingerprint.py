@@ -1,0 +1,54 @@
+"""Whether a server still has the weights that a run started with."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from typing import Any
+
+import pytest
+
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.openai.address import parse_address
+from halo_forge.models.openai.engine import OpenAIEngine
+from halo_forge.models.openai.fingerprint import Match, compare_fingerprints
+from support.serving import Act, Body, serving
+
+STEPS = [{"a": -0.5, "b": -1.5, "z": -9.0}, {"c": -0.1, "d": -3.0}]
+
+
+def moved(by: float) -> dict[str, Any]:
+    return {"logprobs": [{token: value - by for token, value in step.items()} for step in STEPS]}
+
+
+@pytest.mark.parametrize(
+    ("before", "now", "match"),
+    [
+        ({}, {}, Match.UNKNOWN),
+        ({"size": 1}, {"size": 1}, Match.UNKNOWN),  # every checkpoint of a model has the same size
+        ({"size": 1} | moved(0), {"size": 2} | moved(0), Match.OTHER),
+        ({"digest": "a"}, {"digest": "a"}, Match.SAME),
+        ({"file": "a"} | moved(0), {"file": "b"} | moved(0), Match.OTHER),
+        ({"file": "a"} | moved(0), moved(0.001), Match.SAME),
+        (moved(0), moved(0.05), Match.UNSURE),
+        (moved(0), {"logprobs": [{"x": -0.1, "y": -5.0}]}, Match.OTHER),
+        # The rest of the text follows from the first token, where two candidates were nearly tied.
+        (
+            {"logprobs": [{"a": -1.0, "b": -1.001}, {"c": -0.1}]},
+            {"logprobs": [{"a": -1.001, "b": -1.0}, {}]},
+            Match.SAME,
+        ),
+    ],
+)
+def test_only_a_clear_difference_means_other_weights(before: Body, now: Body, match: Match) -> None:
+    assert compare_fingerprints(before, now).match is match
+
+
+@pytest.mark.parametrize(("owner", "expected"), [("vllm", {"logprobs": STEPS}), ("a service", {})])
+def test_only_a_server_of_ones_own_gets_the_test_prompt(owner: str, expected: Body) -> None:
+    reply = Act({"choices": [{"text": "ac", "logprobs": {"top_logprobs": STEPS}}]})
+    with (
+        serving(lambda number, body: reply, owned_by=owner) as server,
+        closing(OpenAIEngine(parse_address(server.url, {}), SamplingSettings())) as engine,
+    ):
+        assert engine.fingerprint() == expected
+    assert len(server.asked) == len(expected)

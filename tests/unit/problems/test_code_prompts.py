@@ -1,0 +1,105 @@
+"""Prompts that are plainly code, in files that do not say so; and what a problem's hash covers."""
+
+from __future__ import annotations
+
+from dataclasses import fields, replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from halo_forge.problems import load_problems
+from halo_forge.project import Blank, Project, Tree
+from halo_forge.types import (
+    Case,
+    Checker,
+    Convention,
+    CustomTest,
+    Framework,
+    Language,
+    LimitOverrides,
+    Match,
+    OutputComparison,
+    Problem,
+    SamplingOverrides,
+)
+from support.problem_files import fault, write
+
+TESTS = {"tests": "assert f(1) == 1", "entry_point": "f"}
+CUT_OFF = "import os\n\nclass A:\n    def f(self):\n        return os.path.join("
+
+
+def read(tmp_path: Path, **row: Any) -> Problem:
+    return load_problems(write(tmp_path / "set.jsonl", row)).problems[0]
+
+
+@pytest.mark.parametrize(
+    ("row", "is_code"),
+    [
+        ({"prompt": 'import math\n\ndef f(x):\n    """Return x."""\n', **TESTS}, True),
+        ({"prompt": "def f(x):", **TESTS}, True),
+        ({"prompt": "class A:\n    def f(self):\n        pass\n", **TESTS}, True),
+        ({"prompt": "// Return x.\nint f(int x) {\n", "language": "c", "tests": "}\nint main() {}"}, True),
+        ({"prompt": "def f(x):\n    return x\n", **TESTS}, False),  # an empty answer must not pass with this
+        ({"prompt": "Complete this:\n\ndef f(x):\n", **TESTS}, False),
+        ({"prompt": "def g(x):\n", **TESTS}, False),
+        ({"prompt": "def f(x):\n", "prompt_is_code": False, **TESTS}, False),
+    ],
+)
+def test_code_that_ends_in_an_empty_function_starts_the_program(
+    row: dict[str, Any], is_code: bool, tmp_path: Path
+) -> None:
+    problem = read(tmp_path, **row)
+    assert problem.prompt_starts_program is is_code
+    assert problem.hash == read(tmp_path, **row | {"prompt_is_code": False}).hash  # as earlier versions read it
+
+
+@pytest.mark.parametrize(
+    ("row", "language"),
+    [
+        ({"prompt": CUT_OFF}, Language.PYTHON),
+        ({"prompt": '"""A module."""\nfrom a import b\nx = b(', "expected_output": "1"}, Language.PYTHON),
+        ({"prompt": "package a;\nclass B {", "metadata": {"file": "a/B.java"}}, Language.JAVA),
+        ({"prompt": "def f(x):\n    return x\n\nTranslate this to C++."}, Language.CPP),
+        ({"prompt": "Write a program.", "metadata": {"file": "generator.py"}}, Language.CPP),
+        ({"prompt": "#include <vector>\nclass A {\n"}, Language.CPP),
+    ],
+)
+def test_code_without_tests_has_its_own_language(row: dict[str, Any], language: Language, tmp_path: Path) -> None:
+    assert read(tmp_path, **row).language is language
+
+
+def test_a_row_of_crosscodeeval_says_what_is_not_judged(tmp_path: Path) -> None:
+    row = {"prompt": CUT_OFF, "groundtruth": "a,", "right_context": "\n b)", "metadata": {"file": "a.py"}}
+    found = load_problems(write(tmp_path / "set.jsonl", row))
+    assert (found.problems[0].language, found.problems[0].prompt_starts_program) == (Language.PYTHON, True)
+    assert ["'right_context'" in caveat.what for caveat in found.caveats] == [True]
+
+
+@pytest.mark.parametrize("tests", [TESTS, {"task_id": "a", "entry_point": "f", "test": "def check(f): pass"}])
+def test_a_problem_with_a_suffix_is_refused(tests: dict[str, str], tmp_path: Path) -> None:
+    path = write(tmp_path / "set.jsonl", {"prompt": "def f(x):\n", "suffix": "    return y\n", **tests})
+    assert "set.jsonl:1: 'suffix' makes this a fill-in-the-middle problem" in fault(path)
+
+
+CHECKER = Checker(Convention.KATTIS, {"a.py": ""}, "a.py")
+HASHED: dict[str, Any] = {
+    "id": "other", "prompt": "other", "language": Language.C, "cases": (Case("", ""),), "tests": "", "entry_point": "f",
+    "comparison": OutputComparison(Match.EXACT), "framework": Framework.PYTEST, "custom": CustomTest("true"),
+    "preamble": "", "prompt_is_code": True, "stop": ("\n",), "sampling": SamplingOverrides(top_p=1.0),
+    "limits": LimitOverrides(cpu_s=1), "limit_per_test": True, "in_process": True, "stop_at_first_failure": True,
+    "checker": CHECKER, "interactor": CHECKER, "any_language": True, "project": Project(Tree(), editable=(), test=""),
+    "blank": Blank("f", 1, (), ""),
+}  # fmt: skip
+HASHED_AS_WORK = {"instance", "own_work"}
+NOT_HASHED = {
+    "category", "difficulty", "concept", "solution", "solution_form", "submissions", "fault", "texts", "history",
+    "wants_errors", "metadata", "prompt_seems_code",
+}  # fmt: skip
+
+
+def test_every_field_of_a_problem_is_hashed_or_listed_as_not_hashed() -> None:
+    assert {field.name for field in fields(Problem)} == HASHED.keys() | HASHED_AS_WORK | NOT_HASHED
+    plain = Problem("p", "p", Language.PYTHON)
+    assert [name for name, value in HASHED.items() if replace(plain, **{name: value}).hash == plain.hash] == []
+    assert [name for name in NOT_HASHED if replace(plain, **{name: "other"}).hash != plain.hash] == []

@@ -1,0 +1,88 @@
+"""A score that measures the prompts or the settings, and not the model, says so."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from halo_forge.problems.base import ProblemSet
+from halo_forge.result import Result
+from halo_forge.results.answer_faults import AnswerFault, fault_of
+from halo_forge.results.summary import summarize
+from halo_forge.solvers.prompts import COMPLETE_FUNCTION
+from halo_forge.store import JudgedSample, Times
+from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
+
+STUB = 'def f(x: int) -> int:\n    """Return x.\n\n    >>> f(1)\n    1\n    """\n'
+CODE = Problem("p", STUB, Language.PYTHON, tests="assert f(1)", entry_point="f", prompt_is_code=True)
+CPP = Problem("p", "int f(int x) {\n", Language.CPP, tests="}", entry_point="f", prompt_is_code=True)
+PROSE = Problem("p", "Write a program that prints the first ten primes, one on a line.", Language.CPP)
+COMPLETION, CUT = {"form": SampleForm.COMPLETION}, {"finish_reason": FinishReason.LENGTH}
+LOOP = "".join(f"    # The {number}th element is the largest one.\n" for number in range(30))
+
+
+def judged(text: str, index: int = 0, outcome: Outcome = Outcome.COMPILE_ERROR, **sample: Any) -> JudgedSample:
+    return JudgedSample(Sample("p", index, text, **sample), Verdict("p", index, outcome, False), Times())
+
+
+@pytest.mark.parametrize(
+    ("problem", "text", "sample", "fault"),
+    [
+        (CODE, " \n", COMPLETION, AnswerFault.EMPTY),
+        (CODE, "", {"reasoning": "Hm."}, None),
+        (CODE, "", {"finish_reason": FinishReason.CONTEXT}, None),
+        (CODE, f"```python\n{STUB}```", {}, AnswerFault.NO_BODY),
+        (CODE, f"```python\n{STUB}    # Your code here\n    pass\n\nprint(f(1))\n```", {}, AnswerFault.NO_BODY),
+        (CODE, f"{STUB}\nBecomes:\n{STUB}    return 0\n", {}, None),
+        (CODE, f"```python\n{STUB}    passed = x\n```", {}, None),
+        (CODE, f"```python\n{STUB}", CUT, None),
+        (CODE, "    # TODO\n    pass\n", COMPLETION, AnswerFault.NO_BODY),
+        (CODE, "return 0\n", COMPLETION, None),
+        (CPP, "```cpp\nint f(int x) {\n    // Your code here\n}\n```", {}, AnswerFault.NO_BODY),
+        (CPP, "```cpp\nint f(int x);\nint f(int x) {\n    return 0;\n}\n```", {}, None),
+        (CODE, LOOP, CUT, AnswerFault.LOOPS),
+        (CODE, LOOP, {}, None),
+        (CODE, COMPLETE_FUNCTION.format(language="Python", code=STUB), {}, AnswerFault.REPEATS_PROMPT),
+        (PROSE, PROSE.prompt, {}, AnswerFault.REPEATS_PROMPT),
+        (PROSE, f"// {PROSE.prompt}\nint main() {{", {}, None),
+        (CODE, f"Sure!\n```python\n{STUB}    return x\n```", COMPLETION, AnswerFault.CHAT_AS_COMPLETION),
+    ],
+)
+def test_the_fault_of_an_answer(problem: Problem, text: str, sample: dict[str, Any], fault: AnswerFault | None) -> None:
+    one = judged(text, **sample)
+    assert fault_of(problem, one.sample, one.verdict) is fault
+
+
+def result(faulty: list[JudgedSample], total: int = 20, style: str = "chat", revision: int = 2) -> Result:
+    samples = [*faulty, *(judged(str(index), index, Outcome.ACCEPTED) for index in range(len(faulty), total))]
+    run = {"model": {"prompt_style": style}, "sampling": {"temperature": 0.7, "prompt_revision": revision}}
+    return summarize(ProblemSet("p", "here", (CODE,)), samples, (1,), run, total)
+
+
+@pytest.mark.parametrize(("faulty", "total", "is_reported"), [(2, 4, False), (3, 30, True), (3, 31, False)])
+def test_a_fault_is_reported_if_many_samples_have_it(faulty: int, total: int, is_reported: bool) -> None:
+    found = result([judged(STUB, index) for index in range(faulty)], total)
+    assert [(caveat.kind, caveat.samples) for caveat in found.caveats] == [("no_body", faulty)] * is_reported
+
+
+@pytest.mark.parametrize(
+    ("text", "style", "revision", "remedy"),
+    [
+        (STUB, "chat", 1, "--prompt-revision 2"),
+        (STUB, "chat", 2, "--prompt-style completion"),
+        ("", "completion", 1, "--prompt-revision 2"),
+        ("", "completion", 2, "--prompt-style chat"),
+        ("", "chat", 1, "--prompt-style completion"),
+    ],
+)
+def test_the_remedy_depends_on_the_prompts(text: str, style: str, revision: int, remedy: str) -> None:
+    (caveat,) = result([judged(text, index) for index in range(5)], style=style, revision=revision).caveats
+    assert remedy in caveat.advice
+
+
+def test_a_higher_token_limit_is_advised_only_where_it_could_help() -> None:
+    loops = [judged(LOOP, index, **CUT) for index in range(5)]
+    ended = judged("    return 0\nThe function", 5, **CUT, **COMPLETION)
+    found = result([*loops, ended, judged("    return (", 6, **CUT, **COMPLETION)])
+    assert [(caveat.kind, caveat.samples) for caveat in found.caveats] == [("looping_answers", 5), ("cut_off", 1)]
