@@ -83,7 +83,7 @@ def test_a_completion_has_its_stop_sequences() -> None:
 
     with serving(goes_on) as server:
         (sample,) = drawn(server, 1, problem=CODE, settings=COMPLETION)
-    (asked,) = server.asked
+    asked = server.asked[-1]  # after the tests of its tokenizer
     assert asked.path == "/v1/completions"
     assert asked.body["prompt"] == CODE.prompt
     assert "\ndef" in asked.body["stop"]

@@ -226,7 +226,7 @@ def ollama(prompt_tokens: int = 5, name: str = "tiny:latest", owner: str = "libr
 def test_ollama_gets_a_completion_without_its_chat_template(name: str, owner: str) -> None:
     with ollama(name=name, owner=owner) as server:
         (sample,) = ask(server, [CODE], prompt_style=PromptStyle.COMPLETION, top_k=3)
-    body = server.asked[0].body
+    body = server.asked[-1].body
     assert (body["raw"], body["truncate"], body["shift"], body["prompt"]) == (True, False, False, CODE.prompt)
     assert {"num_predict": 512, "top_k": 3, "seed": sample.seed}.items() <= body["options"].items()
     assert (sample.text, sample.n_tokens, sample.anomalies) == ("code", 90, None)

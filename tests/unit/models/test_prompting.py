@@ -31,8 +31,14 @@ def test_a_request_in_words_is_passed_on_as_it_is() -> None:
     assert chat_messages(TASK, PLAIN) == [{"role": "user", "content": "Print 1.\n"}]
 
 
-def test_code_gets_an_instruction_and_a_fence() -> None:
-    (message,) = chat_messages(CODE, PLAIN)
+def test_the_first_revision_has_the_prompts_of_version_1_0() -> None:
+    first = SamplingSettings(prompt_revision=1)
+    assert stop_sequences(CODE, first, COMPLETION) == ("\nclass", "\ndef", "\n#", "\nif", "\nprint", "\n@")
+    assert stop_sequences(C_CODE, first, COMPLETION) == ()
+    unmarked = replace(CODE, prompt_is_code=False, prompt_seems_code=True)
+    assert chat_messages(unmarked, first) == [{"role": "user", "content": CODE.prompt}]
+    assert chat_messages(unmarked, PLAIN) == chat_messages(CODE, PLAIN)
+    (message,) = chat_messages(CODE, first)
     assert message["content"] == (
         "Complete the following Python code. Answer with the whole code, the given part included, in one code block."
         '\n\n```python\ndef f():\n    """Answer."""\n```'
@@ -58,9 +64,9 @@ def test_a_completion_of_a_request_in_words_opens_a_fence() -> None:
 @pytest.mark.parametrize(
     ("problem", "style", "stop", "got"),
     [
-        (CODE, COMPLETION, (), ("\nclass", "\ndef", "\n#", "\nif", "\nprint", "\n@")),
+        (CODE, COMPLETION, (), ("\nclass", "\ndef", "\n#", "\nif", "\nprint", "\n@", "\n```")),
         (CODE, COMPLETION, ("END",), ("END",)),
-        (C_CODE, COMPLETION, (), ()),
+        (C_CODE, COMPLETION, (), ("\n```",)),
         (replace(C_CODE, stop=("\n}",)), COMPLETION, (), ("\n}",)),
         (replace(C_CODE, stop=("\n}",)), COMPLETION, ("END",), ("END",)),
         (replace(C_CODE, stop=("\n}",)), CHAT, (), ()),

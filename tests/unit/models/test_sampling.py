@@ -22,6 +22,7 @@ from halo_forge.runs.early_warning import warning_of_cut_thinking
 from halo_forge.runs.spec import RunSettings
 from halo_forge.solvers.single import open_sampler
 from halo_forge.types import FinishReason, PromptStyle, Sample
+from halo_forge.version import PROMPT_REVISION
 
 
 def of_directory(place: Path, config: object, **given: Any) -> SamplingSettings:
@@ -40,6 +41,7 @@ def test_settings_that_change_nothing_leave_the_identity_of_earlier_runs() -> No
         "system_prompt": None,
         "prompt_style": "auto",
         "stop": (),
+        "prompt_revision": PROMPT_REVISION,  # a stored run without it has the first
     }
     assert RunSettings(thinking="off").sampling_settings().identity()["thinking"] is False
 
