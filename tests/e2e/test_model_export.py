@@ -10,7 +10,7 @@ import subprocess
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 
 import httpx
@@ -29,8 +29,11 @@ from halo_forge.exporting.spec import ModelExportSpec
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.gguf_export.compare import accepted_conversations, compare_prompts
 from halo_forge.models.gguf_export.modelfile import go_template
+from halo_forge.models.openai.address import parse_address
+from halo_forge.models.openai.engine import OpenAIEngine
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.raft.examples import load_tokenizer
+from halo_forge.types import PromptStyle
 from support.fixtures_models import THINKING_TEMPLATE, with_template
 from support.patience import LONG_S
 from support.small_models import small_model
@@ -168,6 +171,8 @@ def ollama(tmp_path: Path) -> Iterator[dict[str, str]]:
 @OLLAMA
 def test_ollama_renders_the_trained_prompts(made: ModelExport, model: Path, ollama: dict[str, str]) -> None:
     subprocess.run(["ollama", "create", "small", "-f", str(made.modelfile)], env=ollama, check=True)
+    with closing(OpenAIEngine(parse_address(f"{ollama['OLLAMA_HOST']}/v1#small", {}), SamplingSettings())) as engine:
+        assert engine.prompt_choice.style is PromptStyle.CHAT
     tokenizer = load_tokenizer(model, SamplingSettings())
     for _, prompt in accepted_conversations(tokenizer):
         body = {"model": "small", "messages": prompt.message_dicts(), "stream": False, "_debug_render_only": True}

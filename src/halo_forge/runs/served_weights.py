@@ -28,7 +28,7 @@ def check_weights(files: RunFiles, now: JSONObject) -> tuple[tuple[str, ...], No
     if finding.match is Match.OTHER:
         return (f"the server has other weights now: {finding.observed}",), None
     if finding.match is Match.UNSURE:
-        causes = "another checkpoint does that, but so do another GPU, build or cache type"
+        causes = "another checkpoint or adapter does that, but so do other hardware, builds and options of the server"
         return (), Note(
             f"WARNING: the server's model may have changed: {finding.observed}; {causes}; {_IF_CHANGED}", True
         )

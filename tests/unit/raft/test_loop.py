@@ -241,6 +241,19 @@ def test_what_decides_nothing_may_always_change(tmp_path: Path, tokens: int, sam
         place.claim(now)
 
 
+def test_a_run_of_version_1_0_has_the_first_prompts(tmp_path: Path) -> None:
+    assert RunPaths(tmp_path).prompt_revision() is None
+    place = begun(tmp_path, done=1)
+    stored = PLAN.identity()
+    stored["settings"].pop("prompt_revision", None)
+    place.plan.write_text(json.dumps(stored))
+    assert place.prompt_revision() == 1
+    first, second = (replace(PLAN, settings=RunSettings(prompt_revision=number)) for number in (1, 2))
+    with pytest.raises(StoreError, match="prompt_revision: 1 there, 2 now"):
+        place.claim(second)
+    place.claim(first)
+
+
 def test_only_an_earlier_versions_run_resumes_when_its_problems_get_other_hashes(tmp_path: Path) -> None:
     place = begun(tmp_path, done=1)
     baseline = tmp_path / "baseline.run.json"

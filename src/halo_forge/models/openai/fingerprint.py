@@ -81,6 +81,8 @@ def compare_fingerprints(before: JSONObject, now: JSONObject) -> Finding:
     if distance <= _EQUAL_WITHIN:
         return Finding(Match.SAME)
     observed = f"its log-probabilities for a test prompt differ by {distance:.2g} on average"
+    if has_same_weights:
+        observed = f"its file is the same, but {observed}"
     return Finding(Match.OTHER if distance >= _OTHER_FROM else Match.UNSURE, observed)
 
 

@@ -26,8 +26,9 @@ from halo_forge.types import JSONObject, PromptStyle
 _log = logging.getLogger(__name__)
 
 _UNKNOWN = PromptChoice(PromptStyle.CHAT, "the server does not show whether this is a base model")
-# What a Go template has besides the text of a chat: actions such as {{ .Prompt }}, and tokens such as <|fim_prefix|>.
-_NOT_OF_A_CHAT = re.compile(r"\{\{.*?\}\}|<[^<>]*fim[^<>]*>|<(?:PRE|SUF|MID)>|\s", re.DOTALL)
+# What a Go template has besides the text of a chat: actions without a string, such as {{ .Prompt }}, and tokens such as
+# <|fim_prefix|>.
+_NOT_OF_A_CHAT = re.compile(r'\{\{[^"`]*?\}\}|<[^<>]*fim[^<>]*>|<(?:PRE|SUF|MID)>|\s')
 _BUILT_IN_TEMPLATE = re.compile(r"^(?:RENDERER|PARSER) ", re.MULTILINE)
 _OF_CHAT_MODELS = ("tools", "thinking", "vision")  # among Ollama's capabilities
 
