@@ -250,8 +250,8 @@ def test_a_run_of_version_1_0_has_the_first_prompts(tmp_path: Path) -> None:
     assert place.prompt_revision() == 1
     first, second = (replace(PLAN, settings=RunSettings(prompt_revision=number)) for number in (1, 2))
     with pytest.raises(StoreError, match="prompt_revision: 1 there, 2 now"):
-        place.claim(second)
-    place.claim(first)
+        place.check(second, knows_base=True, fresh=False)
+    place.check(first, knows_base=True, fresh=False)
 
 
 def test_only_an_earlier_versions_run_resumes_when_its_problems_get_other_hashes(tmp_path: Path) -> None:
