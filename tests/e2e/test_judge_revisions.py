@@ -131,7 +131,8 @@ def test_a_decision_judges_the_samples_again_that_it_takes_from_an_earlier_run(r
     for extension in ("json", "run.json", "samples.jsonl"):
         shutil.copy(ready.directory / f"19019d6.{extension}", ready.directory / f"results/wrong-uncalled.{extension}")
     shutil.copy(ready.directory / "wrong.jsonl", ready.directory / "same.jsonl")
-    answer = ready("benchmark", "decide", *RUN[2:6], "-m", "scripted:same.jsonl", "--max-samples", "1", "-o", "out")
+    options = ("--max-samples", "1", "--prompt-revision", "1", "-o", "out")  # samples of other prompts are not used
+    answer = ready("benchmark", "decide", *RUN[2:6], "-m", "scripted:same.jsonl", *options)
     assert "the samples of results/wrong-uncalled.json are used" in answer.err
     assert (ready.json("out/wrong.json")["passed"], WARNING in answer.out) == (0, False)
     assert ready.json("results/wrong-uncalled.json")["passed"] == 12
