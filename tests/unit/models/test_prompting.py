@@ -31,6 +31,14 @@ def test_a_request_in_words_is_passed_on_as_it_is() -> None:
     assert chat_messages(TASK, PLAIN) == [{"role": "user", "content": "Print 1.\n"}]
 
 
+def test_the_second_revision_asks_for_the_function() -> None:
+    (message,) = chat_messages(CODE, SamplingSettings(prompt_revision=2))
+    assert message["content"] == (
+        "Implement the following Python function. Answer with the finished function in one code block."
+        '\n\n```python\ndef f():\n    """Answer."""\n```'
+    )
+
+
 def test_the_first_revision_has_the_prompts_of_version_1_0() -> None:
     first = SamplingSettings(prompt_revision=1)
     assert stop_sequences(CODE, first, COMPLETION) == ("\nclass", "\ndef", "\n#", "\nif", "\nprint", "\n@")
