@@ -76,10 +76,11 @@ def _last_function(prompt: str) -> ast.FunctionDef | ast.AsyncFunctionDef | None
 def code_in_message(message: str, language: Language, entry_point: str | None) -> str | None:
     """The code that a chat message asks to complete: a code block of it, or all of it; ``None`` if it has none.
 
-    It may also follow a few lines of instructions without a fence.
+    Python code without a fence may also follow instructions, and precede them if it ends with a docstring.
     """
     message = message[:_MAX_CHARACTERS]
     candidates = [*reversed(_FENCED.findall(message)), message]
     if language is Language.PYTHON and (first_line := _PYTHON_LINE.search(message)):
-        candidates.append(message[first_line.start() :])
+        rest = message[first_line.start() :]
+        candidates += [rest, *("".join(rest.rpartition(quotes)[:2]) + "\n" for quotes in ('"""', "'''"))]
     return next((code for code in candidates if ends_in_empty_function(code, language, entry_point)), None)

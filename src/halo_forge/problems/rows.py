@@ -6,6 +6,7 @@ A row has halo-forge's own keys (`halo_forge.problems.jsonl`), those of a benchm
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
@@ -28,6 +29,7 @@ from halo_forge.types import JSONObject, Limits, Problem, TestStyle
 JUDGING_KEYS = convert.JUDGING_KEYS
 _SOURCE = Source("judge", UserError)
 _ALWAYS_TESTS = ("reward_model", "ground_truth", "input_output", "verification_info", "verifier_metadata")
+_CHAT_MARKER = re.compile(r"<[|\uff5c]|<(?:s|bos|start_of_turn)>|\[INST\]")  # starts a text that a chat template made
 
 
 def _has_own_tests(row: JSONObject) -> bool:
@@ -151,7 +153,7 @@ def _with_original_prompt(row: JSONObject, form: Format, defaults: JSONObject) -
         return row | {"prompt": request}
     if form is evalplus.MBPP_FORMAT:  # its prompt is a docstring, which runs before the reference solution
         return row if isinstance(prompt, str) and not is_prose(request) else row | {"prompt": '""""""\n'}
-    if isinstance(prompt, str) and (form is FORMAT or not is_prose(request)):
+    if isinstance(prompt, str) and not _CHAT_MARKER.match(prompt) and (form is FORMAT or not is_prose(request)):
         return row
     given = defaults | row
     language = NAMES.get(str(given.get("language") or Language.PYTHON).lower())

@@ -131,7 +131,7 @@ def remedy(fault: AnswerFault, result: Result) -> str:
         if fault is AnswerFault.CHAT_AS_COMPLETION:
             return "other harnesses would append them to the prompt, so store them under the key 'solution'"
         return "check the prompts with which they were generated, or let benchmark run generate them"
-    gets_completions = result.setting("model", "prompt_style") == PromptStyle.COMPLETION
+    gets_completions = PromptStyle.COMPLETION in (result.setting(of, "prompt_style") for of in ("model", "sampling"))
     protocol = result.setting("protocol", "name")
     if fault is AnswerFault.CHAT_AS_COMPLETION:
         return "if this is a chat model, give --prompt-style chat"

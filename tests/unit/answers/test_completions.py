@@ -34,6 +34,8 @@ BODY = "    return sum(numbers)\n"
         "def product(numbers):\n    return (\n",
         "```\n\n```python\ndef total(numbers):\n    return 0\n```\n",
         "</code>\n",
+        "try:\n    numbers = input()\nexcept EOFError:\n    exit(1)\n",
+        "if you like, sum up:\n    numbers\n",
     ],
 )
 def test_what_follows_the_function_is_dropped(after: str) -> None:
@@ -52,6 +54,9 @@ def test_what_follows_the_function_is_dropped(after: str) -> None:
         "    return 0\n\ndef total(numbers):\n    return sum(numbers)\n",  # as in human-eval, the later one counts
         "    return add(numbers)\n\ndef add(n):\n    return np.sum(n) + ZERO\n\nZERO = 0\nimport numpy as np\n",
         "    return TABLE[len(numbers)]\n\nTABLE = {}\nfor i in range(9):\n    TABLE[i] = i\n",
+        "    return fsum(numbers)\ntry:\n    from math import fsum\nexcept ImportError:\n    pass\n",
+        "    return add(numbers) + Z\nif True:\n    def add(n): return sum(n)\nelse:\n    Z = 0\n",
+        "    total.calls += 1\n    return sum(numbers)\n\ntotal.calls = 0\n",
         "    return reduce(add, numbers)\nfrom functools import *\nimport sys\nsys.setrecursionlimit(9999)\n",
     ],
 )

@@ -34,6 +34,8 @@ def rewards(prompt: Any, row: dict[str, Any], answers: list[str]) -> list[float 
         chat(CODE),
         chat(f"Complete this:\n\n```python\n{CODE}```\n\nUse no loop."),
         chat(f"Complete this:\n{CODE}"),
+        chat(f"{CODE}\nComplete this function."),
+        f"<|im_start|>user\n{CODE}<|im_end|>\n<|im_start|>assistant\n",
         chat([{"type": "text", "text": CODE}]),
         f"Complete this:\n\n```python\n{CODE}```",
     ],

@@ -10,6 +10,7 @@ Limits: like the rest of the package, this uses patterns and no parser.
 
 from __future__ import annotations
 
+import keyword
 import re
 from collections import defaultdict
 from dataclasses import replace
@@ -31,6 +32,11 @@ _SENTENCE = re.compile(r"\s{0,2}(?:#+ |\*\*)?[A-Z][^\n=;{}]*+\n")
 # A bracket, a line that is continued, or the start of a line with code that is not indented.
 _STRUCTURE = re.compile(r"(?P<open>[(\[{])|(?P<close>[)\]}])|\\\r?\n|\n(?P<unindented>)(?=[^\s)\]}])")
 _IMPORT = re.compile(r"\s*(?:from[ \t]+[\w.]+[ \t]+)?import[ \t]")
+_COMPOUND = re.compile(r"\s*(?:try[ \t]*:|(?:if|for|while|with)\b[^\n]*:[ \t\r]*\n[ \t])")
+_CLAUSE = re.compile(r"(?:except|elif|else|finally)\b[^\n]*:")  # it continues a compound statement
+_NESTED_DEFINITION = re.compile(r"\b(?:def|class)[ \t]+(\w+)|\bimport[ \t]+([\w., \t]+)")
+_ATTRIBUTE = re.compile(r"(?<![\w.])\w++\.\w++")
+_SETS_ATTRIBUTE = re.compile(r"\A\s*+(\w++\.\w++)[ \t]*=(?!=)")  # such as "fib.cache = {}"
 # Statements that the function may need without naming anything that they define.
 _SET_UP = re.compile(r"\s*(?:from[ \t]+[\w.]+[ \t]+import[ \t]+\*|(?:sys\.)?setrecursionlimit\()")
 _CALLED = re.compile(r"(?<![\w$])([\w$]++)\(")  # "total" in "long total(int n) {"
@@ -87,7 +93,7 @@ def _function_end(problem: Problem, completion: str) -> int | None:
 
 def _needed_statements(problem: Problem, body: str, rest: str) -> str:
     """The statements of `rest` that the prompt's function or the tests need, in their order."""
-    statements = Code(rest, problem.language).parts()[:_MAX_STATEMENTS]
+    statements = _statements(rest)
     providers: dict[str, list[int]] = defaultdict(list)
     variables = {name for statement in statements for name in statement.variables}
     for position, statement in enumerate(statements):
@@ -98,24 +104,41 @@ def _needed_statements(problem: Problem, body: str, rest: str) -> str:
     users = [Code(problem.program_of(body), problem.language), Code(str(problem.tests), problem.language)]
     users += [statements[position] for position in kept]
     while users:
-        for name in users.pop().undefined:
+        user = users.pop()
+        for name in user.undefined | set(_ATTRIBUTE.findall(user.masked)):
             new = set(providers.pop(name, ())) - kept
             kept |= new
             users += [statements[position] for position in new]
     return "".join(statements[position].text for position in sorted(kept))
 
 
+def _statements(code: str) -> list[Code]:
+    """The first top-level statements of Python code, each with all its clauses."""
+    texts: list[str] = []
+    for part in Code(code, Language.PYTHON).parts()[:_MAX_STATEMENTS]:
+        if texts and _CLAUSE.match(part.masked):
+            texts[-1] += part.text
+        else:
+            texts.append(part.text)
+    return [Code(text, Language.PYTHON) for text in texts]
+
+
 def _provided_names(statement: Code, variables: set[str], entry_point: str | None) -> set[str]:
     """The names that a statement defines, or whose values it may change, such as ``memo`` in ``memo[0] = 1``."""
     if _IMPORT.match(statement.masked):
         return statement.words - {"from", "import", "as", "include"}  # the last is among the words of all code
-    if statement.name is not None:
+    is_compound = _COMPOUND.match(statement.masked) is not None
+    if statement.name is not None and not is_compound:
         return statement.defined
     if entry_point is not None and f"{entry_point}(" in statement.masked:  # an example of its use
         return set()
     if statement.masked.lstrip().startswith(("assert", "print")):
         return set()
-    return statement.variables | (statement.words & variables)
+    names = statement.variables | (statement.words & variables) | set(_SETS_ATTRIBUTE.findall(statement.masked))
+    if is_compound:
+        nested = " ".join(found[1] or found[2] for found in _NESTED_DEFINITION.finditer(statement.masked))
+        names |= statement.bound.union(re.findall(r"\w+", nested)).difference(keyword.kwlist)
+    return names
 
 
 def is_chat_answer(text: str) -> bool:
