@@ -39,7 +39,7 @@ def slow(monkeypatch: pytest.MonkeyPatch) -> list[str]:
         return summary()
 
     monkeypatch.setattr(execute, "check_installed", lambda: None)
-    monkeypatch.setattr(execute, "find_model", lambda *_: SimpleNamespace(name="m", built_in=None))
+    monkeypatch.setattr(execute, "find_model", lambda *_: SimpleNamespace(name="m", built_in=None, hub_gguf=None))
     monkeypatch.setattr(execute, "try_training", lambda *_: None)
     monkeypatch.setattr(execute, "trainable", trainable)
     monkeypatch.setattr(execute, "run", run)

@@ -30,10 +30,10 @@ def test_the_cap_itself_is_allowed(form: SampleForm) -> None:
     assert answered(text, form) == text
 
 
-def test_a_solution_is_cut_out_and_a_completion_is_not() -> None:
+def test_a_solution_is_cut_out_and_a_completion_ends_at_a_fence() -> None:
     answer = f"Here it is:\n```python\n{LINE}```\n"
     assert answered(answer, SampleForm.SOLUTION) == LINE
-    assert answered(answer, SampleForm.COMPLETION) == answer
+    assert answered(f"{LINE}```\nThat is all.", SampleForm.COMPLETION) == LINE
     assert answered("Sorry.", SampleForm.SOLUTION) == Refusal(Outcome.NO_CODE, "no code in the answer")
     assert answered("", SampleForm.COMPLETION) == ""
 
