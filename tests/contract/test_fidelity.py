@@ -55,7 +55,8 @@ def reference(model_directory: Path) -> Reference:
 
 
 def settings_for(style: PromptStyle) -> SamplingSettings:
-    return SamplingSettings(temperature=0.0, max_tokens=TOKENS, prompt_style=style)
+    """Revision 1 holds nothing back from a prompt, so a sample's text is all that the model wrote."""
+    return SamplingSettings(temperature=0.0, max_tokens=TOKENS, prompt_style=style, prompt_revision=1)
 
 
 def answers(sampler: Sampler, asked: list[Problem]) -> dict[str, Sample]:

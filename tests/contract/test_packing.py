@@ -91,7 +91,7 @@ def test_every_number_and_word_comes_back(packed: Path, model_path: Path) -> Non
 @pytest.mark.nightly
 @pytest.mark.parametrize("style", [PromptStyle.CHAT, PromptStyle.COMPLETION])
 def test_llama_cpp_writes_the_same_greedily(style: PromptStyle, packed: Path, model_directory: Path) -> None:
-    settings = SamplingSettings(temperature=0.0, max_tokens=TOKENS, prompt_style=style)
+    settings = SamplingSettings(temperature=0.0, max_tokens=TOKENS, prompt_style=style, prompt_revision=1)
     tokenizer = transformers.AutoTokenizer.from_pretrained(model_directory)
     reference = Reference(transformers.AutoModelForCausalLM.from_pretrained(model_directory), tokenizer)
     known = PromptTokenizer(tokenizer, set(), settings, "here")

@@ -19,7 +19,10 @@ from halo_forge.models.base import GenerationRequest, Sampler, SamplingSettings
 from halo_forge.types import Language, Problem, PromptStyle, Sample
 from support.small_gguf import WORDS, Shares, first_merges, talkative
 
-GREEDY = SamplingSettings(temperature=0.0, max_tokens=24, prompt_style=PromptStyle.COMPLETION, stop=("\0",))
+# Revision 1 holds nothing back from a prompt, so the model gets the same tokens as in `greedy`.
+GREEDY = SamplingSettings(
+    temperature=0.0, max_tokens=24, prompt_style=PromptStyle.COMPLETION, stop=("\0",), prompt_revision=1
+)
 SMALL: dict[str, Any] = {
     "vocab_size": 49152, "hidden_size": 32, "intermediate_size": 64, "num_hidden_layers": 4,
     "num_attention_heads": 4, "num_key_value_heads": 2, "head_dim": 8, "eos_token_id": 2, "bos_token_id": 1,
