@@ -27,9 +27,7 @@ COMPLETE_CODE = (
     "\n\n{code}"
 )
 """Asks a chat model to complete a code prompt in revision 1. Some models take it literally, and add nothing."""
-COMPLETE_FUNCTION = (
-    "Implement the following {language} function. Answer with the finished function in one code block.\n\n{code}"
-)
+COMPLETE_FUNCTION = "Write a self-contained {language} solution to the following problem, in one code block.\n\n{code}"
 """Asks the same since revision 2. It was chosen by measurement; see benchmarks/wordings.py."""
 
 

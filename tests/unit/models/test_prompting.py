@@ -31,10 +31,10 @@ def test_a_request_in_words_is_passed_on_as_it_is() -> None:
     assert chat_messages(TASK, PLAIN) == [{"role": "user", "content": "Print 1.\n"}]
 
 
-def test_the_second_revision_asks_for_the_function() -> None:
+def test_the_second_revision_asks_for_a_solution() -> None:
     (message,) = chat_messages(CODE, SamplingSettings(prompt_revision=2))
     assert message["content"] == (
-        "Implement the following Python function. Answer with the finished function in one code block."
+        "Write a self-contained Python solution to the following problem, in one code block."
         '\n\n```python\ndef f():\n    """Answer."""\n```'
     )
 
