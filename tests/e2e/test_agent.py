@@ -266,7 +266,9 @@ def test_a_server_without_tool_calls_is_refused_with_its_flag(halo: CommandLine,
         answer = halo(*RUN, "-m", server.url)
     assert answer.status == 2
     assert "--enable-auto-tool-choice" in answer.complaint
-    assert all(is_probe(one.body) for one in server.asked)
+    fingerprint, *chats = server.asked
+    assert "logprobs" in fingerprint.body
+    assert all(is_probe(one.body) for one in chats)
 
 
 def test_a_configuration_of_mini_swe_agent_decides_prompts_limits_and_the_patch(halo: CommandLine) -> None:
