@@ -490,7 +490,7 @@ def test_its_port_is_closed_to_others(opener: Opener) -> None:
 
 def test_loading_and_failing_to_load_print_nothing(small_file: Path, tmp_path: Path) -> None:
     broken = tmp_path / "broken.gguf"
-    broken.write_bytes(small_file.read_bytes()[:-10_000])  # the header is whole, the weights are not
+    broken.write_bytes(small_file.read_bytes().replace(b"output_norm", b"output_nrom"))  # only llama.cpp notices that
     program = f"""
 import threading
 from pathlib import Path
