@@ -6,7 +6,7 @@ import pytest
 from test_program_verdicts import CASES as PROGRAMS
 from test_verdicts import CASES, telling
 
-from halo_forge.answers.extract import extract_program, full_source
+from halo_forge.answers.extract import extract_program
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import Language, Limits
 from halo_forge.verifiers.headers import leading_includes
@@ -22,7 +22,7 @@ C_FAMILY = [case for case in (*CASES, *PROGRAMS) if case.problem.language in (La
 def test_verdict(case: JudgingCase, judges: Judges) -> None:
     language = case.problem.language
     headers = judges.verifier(language, case.limits, "gcc").header_cache(language)
-    source = full_source(case.problem, case.sample, str(extract_program(case.problem, case.sample)))
+    source = case.problem.program_of(str(extract_program(case.problem, case.sample)), case.sample.form)
     block = leading_includes(source.encode("utf-8", "replace"))
     if block:
         assert (built_header(headers, block) is None) is (b"no_such" in block)

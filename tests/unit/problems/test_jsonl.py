@@ -330,7 +330,8 @@ class TestFaults:
         monkeypatch.setattr(problem_files, "MAX_LINE_BYTES", 2 * 1024**2)
         path = tmp_path / "p.jsonl"
         path.write_bytes(gzip.compress(b" " * 3 * 1024**2))
-        assert fault(path).startswith(f"{path}:1: longer than 2 MB; make this row smaller")
+        advice = "make this row smaller, or if the line has several rows, write one object a line"
+        assert fault(path) == f"{path}:1: longer than 2 MB; {advice}"
 
     def test_a_list_too_long_to_hold(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(problem_files, "MAX_LINE_BYTES", 2 * 1024**2)
