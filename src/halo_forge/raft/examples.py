@@ -155,7 +155,6 @@ def context_length(base: Path) -> int:
 def load_tokenizer(base: Path, settings: SamplingSettings) -> PromptTokenizer:
     """The prompt encoder for the model in a directory."""
     with gc_paused():
-        from halo_forge.models.transformers.load import read_ends, read_tokenizer
+        from halo_forge.models.transformers.load import read_prompt_tokenizer
 
-    weights = resolve(base, fetch)
-    return PromptTokenizer(read_tokenizer(weights), read_ends(weights), settings, str(base), weights)
+    return read_prompt_tokenizer(resolve(base, fetch), settings, base)

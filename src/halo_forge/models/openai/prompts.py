@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -93,16 +92,16 @@ def _by_file(model: ServedModel, template: ChatTemplate, otherwise: PromptChoice
         return otherwise
     try:
         header = read_header(model.file)
-        if not header.has_chat_template and _is_fallback(template.question):
+        if not header.has_chat_template and _is_fallback(template):
             return WITHOUT_TEMPLATE
         return gguf_evidence(model.file, header, template)
     except ModelError:  # the file is being replaced, for example
         return otherwise
 
 
-def _is_fallback(render: Callable[[JSONObject], str | None]) -> bool:
+def _is_fallback(template: ChatTemplate) -> bool:
     """Whether a template is the plain ChatML that llama-server takes for a file without one."""
-    return render({}) == f"<|im_start|>user\n{QUESTION[0]['content']}<|im_end|>\n<|im_start|>assistant\n"
+    return template.question({}) == f"<|im_start|>user\n{QUESTION[0]['content']}<|im_end|>\n<|im_start|>assistant\n"
 
 
 async def _of_ollama(client: ServerClient, model: ServedModel, settings: SamplingSettings) -> PromptChoice:
