@@ -7,6 +7,9 @@ import shutil
 from pathlib import Path
 
 import pytest
+
+pytest.importorskip("torch", reason="engine transformers is not installed (torch)")
+
 import torch
 from safetensors.torch import load_file, save_file
 
