@@ -91,6 +91,8 @@ class ProblemCount(_ResultModel):
     compiled: Count | None = None
     """samples that compiled"""
     category: str | None = None
+    group: str | None = _omitted_if_none()
+    """problems of one group count as one observation in comparisons"""
     tries: dict[int, TryCount] = _omitted_if_empty({})
     """counts for later tries, by try number (2 and up)"""
 

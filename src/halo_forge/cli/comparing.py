@@ -25,7 +25,7 @@ def compare_results(options: CompareOptions) -> int:
     """Compare results, print the comparison and write the requested files. Returns the exit status."""
     rule = Rule.of(options.require, options.margin)
     ks, metrics = ks_as_given(options.k), parse_metrics(options.metrics)
-    results, notes = gather(options.results)
+    results, notes = gather(options.results, is_gate=rule is not None)
     for line in notes:
         note(f"note: {line}")
     output = None

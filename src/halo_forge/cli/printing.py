@@ -16,8 +16,10 @@ from halo_forge.report.comparison_terminal import gate_texts
 from halo_forge.report.samples_terminal import ProblemView, overview_parts
 from halo_forge.report.terminal import render
 from halo_forge.result import Result
+from halo_forge.results.find import is_unordered
 from halo_forge.results.inspecting import Overview, overview_of, samples_of
 from halo_forge.results.revisions import OTHER_REVISION
+from halo_forge.results.stages import stage_numbers
 from halo_forge.store.lines import encode_document
 
 _UNBOUNDED = 10_000  # columns
@@ -59,7 +61,9 @@ def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str]) ->
         return
     first = next(result for result in results if result.name == compared.baseline)
     why = "it was named first"
-    if os.path.isdir(sources[0]) and first.path != sources[0]:
+    if compared.gate is None and is_unordered(sources) and stage_numbers(results)[results.index(first)] is not None:
+        why = "it is the earliest stage of the training"
+    elif os.path.isdir(sources[0]) and first.path != sources[0]:
         is_of_decision = first.setting("looks", "role") == "baseline"
         why = "it was that of benchmark decide" if is_of_decision else "its file is the first by name in the folder"
     note(f"note: the baseline is {first.name} ({quote_path(first.path)}), because {why}; --baseline chooses another")

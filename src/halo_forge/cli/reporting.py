@@ -18,9 +18,10 @@ from halo_forge.raft.page import write_raft_page
 from halo_forge.raft.plan import RunPaths
 from halo_forge.result import Result
 from halo_forge.results import load_results
-from halo_forge.results.find import with_names
+from halo_forge.results.find import is_unordered, with_names
 from halo_forge.results.inspecting import overview_of_unfinished
 from halo_forge.results.raft_run import is_summary
+from halo_forge.results.stages import in_training_order
 from halo_forge.results.unfinished import files_of_run, state_of
 from halo_forge.runs.fields import ks_as_given
 from halo_forge.runs.outputs import check_writable, checked_folder, checked_page, safe_name, write_file
@@ -130,7 +131,7 @@ def load(paths: Sequence[str]) -> list[Result]:
     loaded = load_results(paths, unfinished=True)
     for line in loaded.notes:
         note(f"note: {line}")
-    return loaded.results
+    return in_training_order(loaded.results) if is_unordered(paths) else loaded.results
 
 
 def find_summary(path: str) -> tuple[Path, JSONObject] | None:

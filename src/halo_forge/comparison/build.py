@@ -11,7 +11,15 @@ from typing import TypeVar
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.power import differing, fewest_differing, power
-from halo_forge.comparison.statistics import difference, holm, widened
+from halo_forge.comparison.statistics import (
+    ClusteredMean,
+    Difference,
+    by_group,
+    clustered_mean,
+    difference,
+    holm,
+    widened,
+)
 from halo_forge.comparison.types import Category, Change, Comparison, Direction, Pair, Row, measure_name
 from halo_forge.errors import quote_path
 from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate, pass_at_k, rerun_standard_error
@@ -81,7 +89,7 @@ def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
         if a is None or b is None or pair.why_not is not None:
             candidates.append(Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not))
             continue
-        gaps = _gaps(results[pair.a], results[pair.b], names, comparison.k)
+        gaps = _observations(results[pair.a], results[pair.b], names, comparison.k)
         samples = min(min(a[name].n, b[name].n) for name in names)
         candidates.append(_candidate(pair, gaps, samples, rule, _LEVEL / len(pairs) / tests))
     return replace(comparison, gate=Gate(rule, tuple(candidates)))
@@ -94,6 +102,8 @@ def _candidate(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, alph
     if pair.look_alpha is not None:  # the p-value is already corrected for the interim analyses
         alpha *= pair.look_alpha / _LEVEL
     low, high = margin.margin_interval(gaps, alpha)
+    if pair.difference is not None:  # groups of different sizes give the observations another mean
+        low, high = min(low, pair.difference), max(high, pair.difference)
     # The paired test decides the sign of the difference, so that the gate never contradicts that test.
     if pair.direction is Direction.NOT_DISTINGUISHABLE:
         low, high = min(low, 0.0), max(high, 0.0)
@@ -104,10 +114,26 @@ def _candidate(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, alph
     if found.outcome is not GateOutcome.UNDECIDED:
         return found
     problems = margin.problems_to_settle(gaps, rule.is_settled, alpha)
-    found = replace(found, more_problems=None if problems is None else problems - len(gaps))
+    more_problems = None if problems is None else _in_problems(problems - len(gaps), pair, gaps)
+    found = replace(found, more_problems=more_problems)
     if pair.rerun_se is None:
         return found
-    return replace(found, samples_needed=margin.samples_to_settle(gaps, samples, pair.rerun_se, rule.is_settled, alpha))
+    return replace(
+        found,
+        samples_needed=margin.samples_to_settle(gaps, samples, pair.rerun_se, rule.is_settled, alpha),
+        samples_may_decide=margin.samples_may_settle(gaps, samples, pair.rerun_se, rule.is_settled, alpha),
+    )
+
+
+def _in_problems(observations: int, pair: Pair, gaps: Sequence[float]) -> int:
+    """The number of problems that give so many observations, if they are grouped like those of `pair`."""
+    return math.ceil(observations * (pair.problems or 0) / len(gaps))
+
+
+def paired(a: Result, b: Result, k: int) -> Pair:
+    """The difference `a` minus `b` in pass@k with its interval and verdict, as in a comparison of just these two."""
+    (pair,) = _pairs([b, a], b.name, common_problems([b, a]), k)
+    return pair
 
 
 def _row(result: Result, names: Sequence[str], ks: Sequence[int], metrics: Sequence[Metric]) -> Row:
@@ -208,7 +234,9 @@ def _pairs(results: Sequence[Result], baseline: str, names: Sequence[str], k: in
     strictness = max(1, sum(p > _LEVEL for p in p_holms))
     corrected = iter(p_holms)
     return tuple(
-        pair if pair.p_value is None else _with_decision(pair, _gaps(a, b, names, k), next(corrected), strictness)
+        pair
+        if pair.p_value is None
+        else _with_decision(pair, _observations(a, b, names, k), next(corrected), strictness)
         for pair, (a, b) in zip(pairs, wanted, strict=True)
     )
 
@@ -219,6 +247,19 @@ def _gaps(a: Result, b: Result, names: Sequence[str], k: int) -> list[float]:
     assert b.problems is not None
     both = ((a.problems[name], b.problems[name]) for name in names)
     return [pass_at_k(x.n, x.c, k) - pass_at_k(y.n, y.c, k) for x, y in both]
+
+
+def _groups(a: Result, b: Result, names: Sequence[str]) -> list[tuple[str, ...]]:
+    """Each problem's group, if either result names one. Any other problem is a group of its own."""
+    assert a.problems is not None
+    assert b.problems is not None
+    named = (a.problems[name].group or b.problems[name].group for name in names)
+    return [("problem", name) if group is None else (group,) for name, group in zip(names, named, strict=True)]
+
+
+def _observations(a: Result, b: Result, names: Sequence[str], k: int) -> list[float]:
+    """The independent differences: the mean gap of each group of problems."""
+    return [math.fsum(gaps) / len(gaps) for gaps in by_group(_gaps(a, b, names, k), _groups(a, b, names))]
 
 
 def _with_decision(pair: Pair, gaps: Sequence[float], p_holm: float, strictness: int) -> Pair:
@@ -236,6 +277,7 @@ def _with_decision(pair: Pair, gaps: Sequence[float], p_holm: float, strictness:
     if low is not None and high is not None and not distinguishable and (apart or is_sparse):
         low, high = widened(low, high, gaps, level if apart else alpha)
     can_detect = power(gaps, level, is_detected=distinguishable)
+    needed = can_detect.problems_needed
     return replace(
         pair,
         low=low,
@@ -245,7 +287,7 @@ def _with_decision(pair: Pair, gaps: Sequence[float], p_holm: float, strictness:
         differing=differing(gaps),
         fewest_differing=fewest_differing(level),
         smallest_gap=can_detect.smallest_gap,
-        problems_needed=can_detect.problems_needed,
+        problems_needed=None if needed is None else _in_problems(needed, pair, gaps),
     )
 
 
@@ -259,13 +301,19 @@ def _pair(a: Result, b: Result, names: Sequence[str], k: int) -> Pair:
     ours, theirs = [a.problems[name] for name in names], [b.problems[name] for name in names]
     counts_a, counts_b = [(x.n, x.c) for x in ours], [(x.n, x.c) for x in theirs]
     share = _share_of_level(a, b)
-    found = difference(counts_a, counts_b, k, _LEVEL * share)
+    groups = _groups(a, b, names)
+    found: Difference | ClusteredMean
+    if len(set(groups)) < len(names):
+        found = clustered_mean(_gaps(a, b, names, k), groups, _LEVEL * share)
+    else:
+        found = difference(counts_a, counts_b, k, _LEVEL * share)
     reruns = [rerun_standard_error(counts, k) for counts in (counts_a, counts_b)]
     rates = [(x.c * y.n, y.c * x.n) for x, y in zip(ours, theirs, strict=True)]
     return Pair(
         a=a.name,
         b=b.name,
         problems=len(names),
+        groups=len(set(groups)),
         difference=found.value,
         low=found.low,
         high=found.high,

@@ -49,7 +49,7 @@ def compare(
         UserError: a file is no result, there are fewer than two, or they are not comparable.
     """
     rule = Rule.of(require, margin)
-    results, notes = gather(sources)
+    results, notes = gather(sources, is_gate=rule is not None)
     comparison = tabulate(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
     return replace(comparison, remarks=(*notes, *comparison.remarks))
 

@@ -99,6 +99,7 @@ class Candidate:
         more_problems: if undecided, how many more problems would probably decide; ``None`` if no number would.
         samples_needed: if undecided, how many samples per problem in total would probably decide; ``None`` if no number
             would, or if there are too few samples to estimate it.
+        samples_may_decide: whether more samples have any real chance to decide, by moving the difference.
     """
 
     name: str
@@ -109,6 +110,7 @@ class Candidate:
     more_problems: int | None = None
     samples_needed: int | None = None
     why_not: str | None = None
+    samples_may_decide: bool = True
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,27 +9,57 @@ from collections.abc import Sequence
 from halo_forge.comparison.checks import obstacles
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.result import Result
-from halo_forge.results.find import LoadedResults, ResultSource, load_results, results_below, with_names
+from halo_forge.results.find import (
+    LoadedResults,
+    ResultSource,
+    is_pattern,
+    is_unordered,
+    load_results,
+    results_below,
+    with_names,
+)
+from halo_forge.results.stages import in_training_order, stage_numbers
 
 _SHOWN_FILES = 6
 
 
-def gather(sources: Sequence[ResultSource]) -> LoadedResults:
+def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedResults:
     """The two or more results to compare, with notes on what was added or left out.
 
-    If only one result is named, the comparable results in the folders below it are added. This is because
-    ``results/*.json`` matches ``results/sft.json``, but not ``results/raft/cycle_1.json``.
+    ``results/*.json`` matches ``results/sft.json``, but not ``results/raft/cycle_1.json``. So a single result gets the
+    comparable ones in the folders below it, and a pattern gets the other stages of the same training from there.
+
+    The order of a folder or a pattern is nobody's choice, so stages are put in the order of their training. A gate
+    gets neither, because it would then test other models, against another baseline.
     """
     results, notes = load_results(sources)
     if not results:
         raise ResultFileError("no result to compare; name two result files or more, or a folder of them")
     below = results_below(results)
-    if len(results) > 1:
-        if below:
+    if len(results) == 1:
+        results = _with_comparable(results[0], below, notes)
+    else:
+        added = _other_stages(results, below) if is_pattern(sources) and not is_gate else {}
+        if added:
+            notes.append(f"other stages of the same training, from the folders below: {_listed([*added])}")
+            results = with_names([*results, *added.values()])
+        if left_out := [file for file in below if file not in added]:
             advice = "to compare them too, name them or their folder"
-            notes.append(f"left out, in the folders below: {_listed(below)}; {advice}")
-        return LoadedResults(results, notes)
-    (only,) = results
+            notes.append(f"left out, in the folders below: {_listed(left_out)}; {advice}")
+    return LoadedResults(in_training_order(results) if is_unordered(sources) and not is_gate else results, notes)
+
+
+def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, Result]:
+    """Those of `files` that are comparable with `results`, and belong to the training of one of them."""
+    comparable = {file: found for file in files if (found := _comparable_with(results[0], file)) is not None}
+    numbers = stage_numbers([*results, *comparable.values()])
+    named, others = numbers[: len(results)], numbers[len(results) :]
+    if all(number is None for number in named):
+        return {}
+    return {file: comparable[file] for file, number in zip(comparable, others, strict=True) if number is not None}
+
+
+def _with_comparable(only: Result, below: Sequence[str], notes: list[str]) -> list[Result]:
     path = quote_path(only.path)
     added = {file: found for file in below if (found := _comparable_with(only, file)) is not None}
     others = _listed([file for file in below if file not in added])
@@ -39,7 +69,7 @@ def gather(sources: Sequence[ResultSource]) -> LoadedResults:
     notes.append(f"only {path} was named, so it is compared with the results in the folders below: {_listed([*added])}")
     if others:
         notes.append(f"left out, because they are not comparable with {path}: {others}")
-    return LoadedResults(with_names([only, *added.values()]), notes)
+    return with_names([only, *added.values()])
 
 
 def _comparable_with(result: Result, file: str) -> Result | None:

@@ -19,6 +19,7 @@ from numpy.typing import NDArray
 
 ALPHA = 0.05
 _POWER = 0.84  # standard errors, for a decision in 80% of cases
+_MOST_SHIFT = 2.5  # standard errors by which new samples may move a difference
 _MOST_PROBLEMS = 10_000_000
 _MOST_SAMPLES = 1_000  # per problem
 
@@ -49,7 +50,7 @@ def problems_to_settle(gaps: Sequence[float], settles: Settles, alpha: float = A
 def samples_to_settle(
     gaps: Sequence[float], samples: int, rerun_se: float, settles: Settles, alpha: float = ALPHA
 ) -> int | None:
-    """The samples per problem that would probably make a comparison conclusive; ``None`` if only more problems would.
+    """The samples per problem that would probably make a comparison conclusive; ``None`` if no number probably would.
 
     Args:
         samples: the current number of samples per problem.
@@ -64,6 +65,24 @@ def samples_to_settle(
         return _likely(shrunk, counts, settles, alpha)
 
     return _least(samples + 1, _MOST_SAMPLES, is_enough) if noise else None
+
+
+def samples_may_settle(
+    gaps: Sequence[float], samples: int, rerun_se: float, settles: Settles, alpha: float = ALPHA
+) -> bool:
+    """Whether any number of samples could make a comparison conclusive, if chance has moved the mean gap so far.
+
+    The arguments are those of `samples_to_settle`.
+    """
+    values, counts = _counted(gaps)
+    mean, variance = float(np.mean(gaps)), float(np.var(gaps))
+    # A few samples that all pass or all fail show no noise. Laplace's rule says how often the next one differs.
+    other = 1 / (samples + 2)
+    error = max(rerun_se, math.sqrt(2 * other * (1 - other) / samples / len(gaps)))
+    signal = max(0.0, 1 - error**2 * len(gaps) / variance) if variance else 0.0
+    without_noise = mean + (values - mean) * math.sqrt(signal)
+    moved = (np.clip(without_noise + shift * error, -1, 1) for shift in (-_MOST_SHIFT, 0, _MOST_SHIFT))
+    return any(settles(*_interval(one, counts, alpha)) for one in moved)
 
 
 def _counted(gaps: Sequence[float]) -> tuple[_Array, _Array]:

@@ -206,9 +206,10 @@ class ClusteredMean:
     high: float | None
     p_value: float
     clusters: int
+    method: Method
 
 
-def clustered_mean(gaps: Sequence[float], groups: Sequence[Hashable]) -> ClusteredMean:
+def clustered_mean(gaps: Sequence[float], groups: Sequence[Hashable], alpha: float = _ALPHA) -> ClusteredMean:
     """The mean of `gaps`, one for each problem, where the problems of one group count as one observation.
 
     Two problems of one concept pass or fail together more often than two problems of different concepts, so an interval
@@ -226,25 +227,32 @@ def clustered_mean(gaps: Sequence[float], groups: Sequence[Hashable]) -> Cluster
     if not gaps or len(gaps) != len(groups):
         raise ValueError(f"need a group for each gap, at least one, got {len(gaps)} and {len(groups)}")
     mean = math.fsum(gaps) / len(gaps)
-    members: dict[Hashable, list[float]] = {}
-    for gap, group in zip(gaps, groups, strict=True):
-        members.setdefault(group, []).append(gap)
+    members = by_group(gaps, groups)
     count = len(members)
     low, high = None, None
     if count > 1 and max(gaps) - min(gaps) <= _ROUNDING:
-        low, high = interval(gaps, [0.0] * len(gaps))
+        low, high = interval([mean] * count, [0.0] * count, alpha)
     elif count > 1:
         from scipy.special import stdtrit
 
-        deviations = (math.fsum(gap - mean for gap in cluster) for cluster in members.values())
+        deviations = (math.fsum(gap - mean for gap in cluster) for cluster in members)
         error = math.sqrt(count / (count - 1) * math.fsum(u * u for u in deviations)) / len(gaps)
-        reach = float(stdtrit(count - 1, 0.975)) * error
+        reach = float(stdtrit(count - 1, 1 - alpha / 2)) * error
         low, high = max(-1.0, mean - reach), min(1.0, mean + reach)
-    moved = [total for cluster in members.values() if abs(total := math.fsum(cluster)) > _ROUNDING]
+    moved = [total for cluster in members if abs(total := math.fsum(cluster)) > _ROUNDING]
     p_value = _permuted(moved)
-    if low is not None and high is not None and (low > 0 or high < 0) and p_value > _ALPHA:
-        low, high = widened(low, high, [math.fsum(cluster) / len(cluster) for cluster in members.values()])
-    return ClusteredMean(mean, low, high, p_value, count)
+    if low is not None and high is not None and (low > 0 or high < 0) and p_value > alpha:
+        low, high = widened(low, high, [math.fsum(cluster) / len(cluster) for cluster in members], alpha)
+    method = Method.EXACT if 2 ** len(moved) <= RESAMPLES else Method.RESAMPLED
+    return ClusteredMean(mean, low, high, p_value, count, method)
+
+
+def by_group(gaps: Sequence[float], groups: Sequence[Hashable]) -> list[list[float]]:
+    """The gaps of each group."""
+    members: dict[Hashable, list[float]] = {}
+    for gap, group in zip(gaps, groups, strict=True):
+        members.setdefault(group, []).append(gap)
+    return list(members.values())
 
 
 def holm(p_values: Sequence[float]) -> list[float]:

@@ -85,6 +85,7 @@ class Pair:
         differing, fewest_differing: on how many problems pass@k differs, and on how many it has to for a verdict.
         better, worse, equal: number of problems of which a larger, smaller or equal share of a's samples passed.
         gained, lost: problems that only a solved, and that only b solved; the largest changes first.
+        groups: the number of independent observations; fewer than `problems` if some of them form groups.
     """
 
     a: str
@@ -109,6 +110,7 @@ class Pair:
     lost: tuple[Change, ...] = ()
     differing: int | None = None
     fewest_differing: int | None = None
+    groups: int | None = None
 
     @property
     def direction(self) -> Direction | None:

@@ -178,6 +178,7 @@ class ModelInfo:
     config_sha256: str | None = None
     deterministic: bool = True  # whether the same seed gives the same text, whatever else is in the batch
     size_bytes: int | None = None  # of the files with the weights
+    stages: tuple[str, ...] = ()  # of its training, see `halo_forge.models.directories.Checkpoint.stages`
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,7 +23,8 @@ from halo_forge.models.base import ModelInfo
 
 MODEL_FILE = "config.json"
 ADAPTER_FILE = "adapter_config.json"
-STYLE_FILE = "halo_forge.json"  # says which prompts the model needs
+STYLE_FILE = "halo_forge.json"  # says which prompts the model needs, and how it was trained
+STAGES_KEY = "stages"  # in `STYLE_FILE`
 _RESULT_DIRECTORIES = ("final_model", "adapter")  # where a training run stores its result; merged weights come first
 _CYCLE = re.compile(r"(cycle_\d+)_final")
 _BASE = "base_model_name_or_path"
@@ -68,6 +69,14 @@ class Checkpoint:
         files = (directory / name for directory in (self.base, *self.adapters) for name in _CONFIG)
         return _sha256_of_all(file for file in files if file.is_file())
 
+    def stages(self) -> tuple[str, ...]:
+        """An id for each stage of the model's training, from the untrained model to this one; empty if not recorded."""
+        try:
+            recorded = json.loads((self.top / STYLE_FILE).read_bytes())[STAGES_KEY]
+        except (OSError, ValueError, LookupError, TypeError):  # reading the prompt style reports a damaged file
+            return ()
+        return tuple(map(str, recorded)) if isinstance(recorded, list) else ()
+
     def info(
         self,
         path: Path,
@@ -88,6 +97,7 @@ class Checkpoint:
             config_sha256=self.config_sha256(),
             deterministic=deterministic,
             size_bytes=sum(map(weight_bytes, (self.base, *self.adapters))),
+            stages=self.stages(),
         )
 
 
@@ -106,7 +116,7 @@ def model_directory(path: Path) -> Path | None:
     """The model's directory: `path`, or the one that it refers to in a training run; ``None`` if there is no model."""
     candidates = [path, *(path / name for name in _RESULT_DIRECTORIES)]
     if (cycle := _CYCLE.fullmatch(path.name)) is not None:
-        candidates.append(path.with_name(cycle[1]) / _RESULT_DIRECTORIES[0])
+        candidates += [path.with_name(cycle[1]) / name for name in _RESULT_DIRECTORIES]
     files = ((directory, directory / name) for directory in candidates for name in (ADAPTER_FILE, MODEL_FILE))
     return next((directory for directory, file in files if os.path.isfile(file)), None)
 

@@ -11,7 +11,7 @@ or comes with its trainer's files.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -20,21 +20,22 @@ from halo_forge.errors import ModelError
 from halo_forge.models import gguf, prompting
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.chat_template import ChatTemplate
-from halo_forge.models.directories import STYLE_FILE, Checkpoint
+from halo_forge.models.directories import STAGES_KEY, STYLE_FILE, Checkpoint
 from halo_forge.types import PromptStyle
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
 STYLE_KEY = "prompt_style"  # in `STYLE_FILE`
-GGUF_STYLE_KEY = "halo_forge.prompt_style"
+# llama.cpp's converter accepts only the standard keys, and Ollama shows this one.
+GGUF_STYLE_KEY = "general.description"
 _TRAINER_FILES = ("training_args.bin", "trainer_state.json")  # that transformers' Trainer leaves beside a model
 _OUTPUT_LAYERS = ("lm_head.weight", "embed_tokens.weight", "tok_embeddings.weight", "wte.weight")  # first found counts
 _STORED_AS = {"F32": "<f4", "F16": "<f2", "BF16": "<u2"}  # numpy has no bfloat16
 _MAX_COMPARED_ROWS = 512
 # The distance to the nearest other special token, relative to the row's length. It is 0.01 and 0.07 for SmolLM2's
 # base models, and 0.14 and 0.16 for the chat models that were trained from them.
-_UNTRAINED_WITHIN = 0.1
+UNTRAINED_WITHIN = 0.1
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,8 +99,8 @@ def gguf_template(header: gguf.GGUFHeader, source: str) -> ChatTemplate:
 
 def gguf_evidence(path: Path, header: gguf.GGUFHeader, template: ChatTemplate) -> PromptChoice:
     """The prompts that suit a GGUF file that has this template."""
-    if (trained := header.values.get(GGUF_STYLE_KEY)) in (PromptStyle.CHAT, PromptStyle.COMPLETION):
-        return _as_trained(PromptStyle(trained))
+    if (trained := described_choice(header.values)) is not None:
+        return trained
     after = template.after_answer()
     turn_end = max((text for text in header.special_tokens if text and after.startswith(text)), key=len, default=None)
     if turn_end is None or turn_end in header.end_tokens:
@@ -138,9 +139,23 @@ def trained_style(weights: Checkpoint) -> PromptStyle | None:
     return None if style is PromptStyle.AUTO else style
 
 
-def record_style(directory: Path, style: PromptStyle) -> None:
-    """Store with a model or an adapter which prompts it needs."""
-    (directory / STYLE_FILE).write_text(json.dumps({STYLE_KEY: style.value}) + "\n")
+def record_style(directory: Path, style: PromptStyle, stages: Sequence[str] = ()) -> None:
+    """Store with a model or an adapter which prompts it needs, and its `Checkpoint.stages`."""
+    record = {STYLE_KEY: style.value} | ({STAGES_KEY: list(stages)} if stages else {})
+    (directory / STYLE_FILE).write_text(json.dumps(record) + "\n")
+
+
+def style_description(style: PromptStyle) -> str:
+    """The value of `GGUF_STYLE_KEY` for a model that needs these prompts."""
+    return f"This model needs {style} prompts (halo-forge)."
+
+
+def described_choice(metadata: Mapping[str, Any]) -> PromptChoice | None:
+    """The prompts that the metadata of a GGUF file asks for; ``None`` unless halo-forge has written them."""
+    for style in (PromptStyle.CHAT, PromptStyle.COMPLETION):
+        if metadata.get(GGUF_STYLE_KEY) == style_description(style):
+            return _as_trained(style)
+    return None
 
 
 def _as_trained(style: PromptStyle) -> PromptChoice:
@@ -156,7 +171,7 @@ def _by_weights(turn_end: str, rows: NDArray[Any] | None) -> PromptChoice:
     import numpy as np
 
     if rows is None or not any(
-        np.linalg.norm(rows[1:] - rows[0], axis=1) <= _UNTRAINED_WITHIN * np.linalg.norm(rows[0])
+        np.linalg.norm(rows[1:] - rows[0], axis=1) <= UNTRAINED_WITHIN * np.linalg.norm(rows[0])
     ):
         return WITH_TEMPLATE
     return PromptChoice(PromptStyle.COMPLETION, f"it is a base model, which has not learned its template's {turn_end}")

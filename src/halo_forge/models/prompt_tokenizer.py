@@ -19,6 +19,7 @@ from halo_forge.models.prompt_style import WITH_TEMPLATE, WITHOUT_TEMPLATE, Prom
 from halo_forge.types import FinishReason, JSONObject, PromptStyle
 
 _CONTEXT = 8  # preceding tokens that may affect how a text's first token is decoded (a leading space)
+_ANCHORS = ("\n", "\ue000", "0")  # characters that few tokens continue; the second is from a private-use area
 _MARK_TOKENS = 32  # enough for any mark that opens the thinking, even if each character is a token
 
 
@@ -186,6 +187,31 @@ class PromptTokenizer:
         """The tokens of a text, without the special tokens that a tokenizer adds around it."""
         ids: list[int] = self._tokenizer(text, add_special_tokens=False)["input_ids"]
         return ids
+
+    def encode_continuation(self, text: str) -> list[int]:
+        """The tokens that spell a text where it follows other tokens.
+
+        Many tokenizers put a space before a text on its own. Then the text is encoded behind a character that does not
+        merge with its start.
+        """
+        alone = self.encode_answer(text)
+        if self.spells(alone, text):
+            return alone
+        for anchor in _ANCHORS:
+            head, both = self.encode_answer(anchor), self.encode_answer(anchor + text)
+            if both[: len(head)] == head:
+                return both[len(head) :]
+        return alone
+
+    def spells(self, ids: Sequence[int], text: str) -> bool:
+        """Whether these tokens are decoded to exactly `text` where they follow other tokens."""
+        head = self._some_tokens
+        decode = partial(self._tokenizer.decode, skip_special_tokens=False, clean_up_tokenization_spaces=False)
+        return bool(decode([*head, *ids]) == decode(head) + text)
+
+    @cached_property
+    def _some_tokens(self) -> list[int]:
+        return self.encode_answer("x")
 
     def token_text(self, token: int) -> str:
         """The text of one token, also of a special one."""

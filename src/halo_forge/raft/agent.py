@@ -14,12 +14,13 @@ from typing import TypeVar
 
 from halo_forge.errors import ModelError, UserError
 from halo_forge.models.base import GGUF_ENGINES, SamplingSettings
-from halo_forge.models.directories import short_name
+from halo_forge.models.directories import resolve, short_name
+from halo_forge.models.hub import fetch
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import AUTO, EXTRAS, ModelSource, find_model
 from halo_forge.raft.conversations import shows_tools
-from halo_forge.raft.export import check_exportable, write_gguf
+from halo_forge.raft.export import gguf_file
 from halo_forge.raft.plan import Plan, RunPaths
 from halo_forge.raft.spec import RaftSettings
 from halo_forge.raft.split import Split
@@ -71,9 +72,11 @@ def check_tool_calling(base: Path, tokenizer: PromptTokenizer) -> None:
     if not shows_tools(tokenizer, [BASH.as_dict()], [{"role": "user", "content": "?"}]):
         raise ModelError(f"the model's chat template ignores tools; {_OR_TEXT}")
     from halo_forge.models.gguf_export.tokenizer import NeedsConverter
+    from halo_forge.models.gguf_export.write import check_supported
+    from halo_forge.models.transformers.load import read_config
 
     try:
-        check_exportable(_WEIGHTS, base)
+        check_supported(base, read_config(resolve(base, fetch)))
     except NeedsConverter as error:
         what = f"llama.cpp runs a model that calls tools, and {base} cannot be written as GGUF here"
         raise ModelError(f"{what}: {error.reason}; {_OR_TEXT}") from None
@@ -82,9 +85,11 @@ def check_tool_calling(base: Path, tokenizer: PromptTokenizer) -> None:
 @contextlib.contextmanager
 def as_gguf(source: ModelSource, folder: Path, model: Path) -> Iterator[Path]:
     """The directory `model` as a GGUF file in `folder`, which is removed afterwards. `source` is the base model."""
+    from halo_forge.models.gguf_export.write import export_gguf
+
     file = folder / f"{short_name(model)}.gguf"
     try:
-        write_gguf(model, file, _WEIGHTS, source)
+        export_gguf(model, file, _WEIGHTS, gguf_file(source))
         yield file
     finally:
         shutil.rmtree(folder, ignore_errors=True)

@@ -13,9 +13,9 @@ from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
 from halo_forge.raft import completion
-from halo_forge.raft.training import Job, Step
+from halo_forge.raft.training import Job, Step, TrainSettings
 from halo_forge.store import files
-from halo_forge.store.lines import encode_document
+from halo_forge.store.lines import encode_document, read_lines
 from halo_forge.types import JSONObject
 
 FOLDER = "trainer"
@@ -51,19 +51,25 @@ class Checkpoints:
         self._identity: JSONObject = {
             "base": os.path.abspath(job.base),
             "examples": file_sha256(job.examples),
-            "settings": asdict(job.settings) | {"micro_batch": None},  # may be lowered if memory runs out
+            "settings": job.settings.as_json() | {"micro_batch": None},  # may be lowered if memory runs out
             "processes": job.processes,
         }
+        self._examples = sum(1 for _ in read_lines(job.examples))
 
     def latest(self) -> Checkpoint | None:
         """The complete checkpoint with the most steps; ``None`` if there is none."""
         found = []
         for directory in filter(completion.is_complete, self.folder.glob("checkpoint-*")):
             record = json.loads((directory / _RECORD).read_bytes())
-            if record["job"] == self._identity:
+            if self._planned(record["job"]) == self._planned(self._identity):
                 steps = tuple(Step(**step) for step in record["steps"])
                 found.append(Checkpoint(directory, steps, record["tokens"], record["seconds"]))
         return max(found, key=lambda checkpoint: len(checkpoint.steps), default=None)
+
+    def _planned(self, job: JSONObject) -> JSONObject:
+        """A job's identity with its number of steps in place of their minimum, which often has no effect."""
+        steps = TrainSettings.from_json(job["settings"]).total_steps(self._examples)
+        return job | {"settings": job["settings"] | {"steps": steps}}
 
     def commit(self, checkpoint: Checkpoint) -> None:
         """Mark a checkpoint that TRL has written as complete, and only then delete the others."""

@@ -31,6 +31,13 @@ def mark_complete(directory: Path, parts: Iterable[str]) -> None:
     files.atomic_write(directory / NAME, [encode_document({"files": listed})])
 
 
+def leave_out(directory: Path, part: str) -> None:
+    """Take the folder `part` off the list of a complete directory, so that it may change."""
+    listed = json.loads((directory / NAME).read_bytes())["files"]
+    rest = {name: recorded for name, recorded in listed.items() if Path(name).parts[0] != part}
+    files.atomic_write(directory / NAME, [encode_document({"files": rest})])
+
+
 def is_complete(directory: Path) -> bool:
     """Whether `mark_complete` finished and every file still has its recorded size. Only `verify` compares hashes."""
     try:

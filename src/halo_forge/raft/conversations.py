@@ -93,7 +93,7 @@ def encode_conversation(tokenizer: PromptTokenizer, conversation: Conversation) 
 
 def plain_example(tokenizer: PromptTokenizer, prompt: list[int], answer: str) -> Example:
     """The example in which the text `answer` and the end token follow `prompt`."""
-    ids = tokenizer.encode_answer(_continue_thinking(tokenizer.think_prefix(prompt), answer))
+    ids = tokenizer.encode_continuation(_continue_thinking(tokenizer.think_prefix(prompt), answer))
     while ids and ids[-1] in tokenizer.eos_token_ids:
         ids.pop()  # the data may already contain the end token
     return Example(tuple(prompt), with_end(tokenizer, ids))
@@ -241,10 +241,10 @@ class _Encoder:
         return Example(tuple(self._tokenizer.encode_answer(parts[0])), tuple(answer), masked=tuple(masked))
 
     def _tokens_after(self, before: str, text: str) -> list[int]:
-        """The tokens of `text` where it follows `before`. Some tokenizers put a space before a text on its own."""
+        """The tokens of `text` where it follows `before`."""
         encode = self._tokenizer.encode_answer
         head, both = encode(before), encode(before + text)
-        return both[len(head) :] if both[: len(head)] == head else encode(text)
+        return both[len(head) :] if both[: len(head)] == head else self._tokenizer.encode_continuation(text)
 
 
 def _without_thought(message: JSONObject) -> JSONObject:

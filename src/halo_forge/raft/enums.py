@@ -20,4 +20,24 @@ class Control(StrEnum):
     SHAM = "sham"  # the same training on randomly kept samples
 
 
+class Layers(StrEnum):
+    """The kinds of a language model's layers that can get an adapter."""
+
+    ATTENTION = "attention"  # also linear attention and state-space layers
+    MLP = "mlp"  # the feed-forward layers that every token passes, shared experts included
+    EXPERTS = "experts"  # routed experts
+    ROUTERS = "routers"
+
+
+# A router that learns from a few hundred answers sends all other text to different experts too.
+DEFAULT_LAYERS = (Layers.ATTENTION, Layers.MLP, Layers.EXPERTS)
+
+
+class KeepMerged(StrEnum):
+    """The trained models of a run that keep their merged weights. The others keep only their adapters."""
+
+    ALL = "all"
+    CHOSEN = "chosen"
+
+
 __getattr__ = former.moved_names(__name__)

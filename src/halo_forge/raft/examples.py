@@ -71,7 +71,7 @@ def to_example(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cyc
     prompt = prompt_for(problem, tokenizer.settings)
     ids, text = sample.token_ids, _judged_text(tokenizer, problem, sample)
     if not ids or ids[-1] not in tokenizer.eos_token_ids or text != sample.text:
-        ids = with_end(tokenizer, tokenizer.encode_answer(held_back(prompt, tokenizer.sent(prompt)) + text))
+        ids = with_end(tokenizer, tokenizer.encode_continuation(held_back(prompt, tokenizer.sent(prompt)) + text))
     return Example(tuple(tokenizer.encode(prompt)), ids, sample.problem_id, cycle, sample.index)
 
 
@@ -89,7 +89,7 @@ def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, c
     thought, text = split_thinking(replace(sample, text=_judged_text(tokenizer, problem, sample)))
     if (marks := tokenizer.thinking_marks) is not None:
         text = with_thinking(marks, tokenizer.think_prefix(prompt), thought, text)
-    answer = with_end(tokenizer, tokenizer.encode_answer(held_back(asked, tokenizer.sent(asked)) + text))
+    answer = with_end(tokenizer, tokenizer.encode_continuation(held_back(asked, tokenizer.sent(asked)) + text))
     return Example(tuple(prompt), answer, sample.problem_id, cycle, sample.index)
 
 

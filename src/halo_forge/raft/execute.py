@@ -17,22 +17,22 @@ from halo_forge.plan import DryRun
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
 from halo_forge.raft.agent import as_gguf, check_engines, check_tool_calling, student_sampling, with_default_agent
-from halo_forge.raft.enums import Control, Keep
+from halo_forge.raft.enums import Control, Keep, KeepMerged
 from halo_forge.raft.examples import load_tokenizer
-from halo_forge.raft.export import check_exportable, export
+from halo_forge.raft.export import Exporter, gguf_file
 from halo_forge.raft.forgeable import without_forgeable
 from halo_forge.raft.leaks import refuse_shown_answers
 from halo_forge.raft.loop import Cycles, run
 from halo_forge.raft.page import files_of_run, write_raft_page
 from halo_forge.raft.phases import Runner, Trainer, check_installed, measure_training, missing_packages
 from halo_forge.raft.plan import Plan, RunPaths, Sampling
-from halo_forge.raft.preview import checked_preview, preview
+from halo_forge.raft.preview import check_student, checked_preview, preview, training_notes
 from halo_forge.raft.progress import TrainingProgress
 from halo_forge.raft.result import TrainingResult
 from halo_forge.raft.select import Rules
-from halo_forge.raft.spec import FullSpec, RaftSpec, weight_type
+from halo_forge.raft.spec import FullSpec, RaftSpec
 from halo_forge.raft.split import Split, concept, refuse_overlap, refuse_trained_on, split
-from halo_forge.raft.trial import try_training
+from halo_forge.raft.trial import check_enough_steps, disk_needs, remove_killed_trials, try_training
 from halo_forge.report.raft_text import FEW
 from halo_forge.results import load_results
 from halo_forge.results.raft_run import read_run
@@ -85,14 +85,14 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     base = trainable(source, listener, cancel)
     plan = _plan(spec, base, problems)
     check_engines(plan)
-    if not student_sampling(plan).offers_tools:
-        find_model(str(base), spec.engine)  # checks that this engine can run the trained model
     refuse_trained_on(base, plan)
+    exporter = Exporter.of(spec, source, cancel)
 
-    summary = _run_cycles(spec, plan, source, paths, problems.parts, listener, cancel)
+    summary = _run_cycles(spec, plan, source, exporter, paths, problems.parts, listener, cancel)
 
     chosen = paths.cycle(summary["chosen_cycle"])
-    export(weight_type(spec.export), chosen.final_model, source, chosen.root, listener)
+    if exporter is not None:
+        exporter.export(chosen, listener)
     if page is not None:
         write_raft_page(page, summary, paths.summary)
         listener(Note(f"report   {page}"))
@@ -111,7 +111,10 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
     spec = _with_room_for_demo(_with_checked_agent(spec, problems.parts, paths), paths)
     spec = _with_prompt_revision(spec, paths, listener)
-    return checked_preview(_plan(spec, Path(), problems), source, paths, problems.parts, fresh=spec.fresh)
+    plan, keep = _plan(spec, Path(), problems), KeepMerged(spec.keep_merged)
+    return checked_preview(
+        plan, source, paths, problems.parts, keep, Exporter.of(spec, source, cancel), fresh=spec.fresh
+    )
 
 
 def _checked_problems(
@@ -160,6 +163,7 @@ def _run_cycles(
     spec: RaftSpec | FullSpec,
     plan: Plan,
     source: ModelSource,
+    exporter: Exporter | None,
     paths: RunPaths,
     parts: Split,
     listener: Listener,
@@ -174,20 +178,30 @@ def _run_cycles(
         check_tool_calling(plan.base, tokenizer())
     progress = TrainingProgress(listener)
     measuring = partial(measure_training, enabled=spec.hardware_metrics)
-    trainer = Trainer(plan.processes, cancel, progress, measuring, lambda: tokenizer().style)
-    if spec.fresh or not paths.cycle(1).figures.exists():
-        with waiting(listener, "checking the model"):
-            check_exportable(weight_type(spec.export), plan.base)
+    trainer = Trainer(plan.processes, cancel, progress, measuring, tokenizer, gguf_file(source))
+    disk = disk_needs(plan, paths, KeepMerged(spec.keep_merged), fresh=spec.fresh)
+    is_untried = spec.fresh or not paths.cycle(1).figures.exists()
+    with waiting(listener, "checking the model"):
+        disk.check(paths.root)
+        if exporter is not None:
+            exporter.check(plan.base)
+        if is_untried:
+            check_enough_steps(plan)
+            check_student(plan, parts)
+    if is_untried:
         listener(Note("trying a step of training"))
-        try_training(trainer, plan, paths.root)
+        try_training(trainer, plan.base, plan.training, exporter, paths.root, disk)
     resumed = paths.claim(plan, fresh=spec.fresh)
+    remove_killed_trials(paths.root)
     counts = f"{len(plan.train)} problems to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"
     listener(Note(counts))
-    listener(Planned(preview(plan, paths, parts)))
+    listener(Planned(replace(preview(plan, paths, parts), notes=training_notes(plan, parts, disk))))
     runner = Runner(plan, cancel, progress, trainer, without_plans(listener), rejudges_earlier=paths.corrected.exists())
     if sampling.offers_tools:
         runner = replace(runner, as_gguf=partial(as_gguf, source, paths.gguf_folder))
-    cycles = Cycles(plan, paths, runner, {problem.id: problem for problem in parts.train}, tokenizer)
+    cycles = Cycles(
+        plan, paths, runner, {problem.id: problem for problem in parts.train}, tokenizer, KeepMerged(spec.keep_merged)
+    )
     try:
         return run(cycles, resumed)
     except PhaseFailed as failed:

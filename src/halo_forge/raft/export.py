@@ -2,39 +2,66 @@
 
 from __future__ import annotations
 
+import threading
+from dataclasses import dataclass
 from pathlib import Path
 
-from halo_forge.events import Listener, Note
+from halo_forge.errors import UserError
+from halo_forge.events import Listener, Note, waiting
 from halo_forge.models.directories import resolve
+from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.hub import fetch
 from halo_forge.models.preview import local_path
 from halo_forge.models.registry import ModelSource
+from halo_forge.raft.plan import CyclePaths
+from halo_forge.raft.spec import LoraSettings, weight_type
 
 
-def check_exportable(weights: str | None, base: Path) -> None:
-    """Refuse ``--export`` before the training if models of this kind cannot be written."""
-    if weights is not None:
-        from halo_forge.models.gguf_export.write import check_supported
-        from halo_forge.models.transformers.load import read_config
+@dataclass(frozen=True, slots=True)
+class Exporter:
+    """Writes the models of one run as GGUF files.
 
-        check_supported(base, read_config(resolve(base, fetch)))
-
-
-def export(weights: str | None, model: Path, source: ModelSource, folder: Path, listener: Listener) -> None:
-    """Write ``model.gguf`` for llama.cpp into `folder`, unless `weights` is ``None``."""
-    if weights is not None:
-        file = folder / "model.gguf"
-        write_gguf(model, file, weights, source)
-        listener(Note(f"for llama.cpp: {file} ({weights})"))
-
-
-def write_gguf(model: Path, file: Path, weights: str, source: ModelSource) -> None:
-    """Write the directory `model` as a GGUF file.
-
-    Args:
+    Attributes:
+        weights: the type of the weights, such as f16.
         source: the model before training. If it is a GGUF file, its tokenizer is reused.
     """
-    from halo_forge.models.gguf_export.write import export_gguf
 
-    original = local_path(source)
-    export_gguf(model, file, weights, original if original is not None and original.is_file() else None)
+    weights: str
+    source: ModelSource
+    tools: LlamaCppTools
+
+    @classmethod
+    def of(cls, settings: LoraSettings, source: ModelSource, cancel: threading.Event) -> Exporter | None:
+        """The exporter that ``--export`` asks for; ``None`` without that option."""
+        weights = weight_type(settings.export)
+        if weights is None:
+            return None
+        folder = None if settings.llama_cpp is None else Path(settings.llama_cpp)
+        if folder is not None and not folder.is_dir():
+            raise UserError(f"--llama-cpp {folder} is not a directory; give a clone of llama.cpp")
+        return cls(weights, source, LlamaCppTools(folder, cancel))
+
+    def check(self, base: Path) -> None:
+        """Raise `ModelError` if models of this kind need a converter that is not there."""
+        from halo_forge.models.gguf_export.convert import check_writer
+
+        check_writer(resolve(base, fetch), self.tools)
+
+    def write(self, model: Path, file: Path) -> None:
+        """Write the directory `model` as a GGUF file."""
+        from halo_forge.models.gguf_export.convert import write_gguf
+
+        original = gguf_file(self.source)
+        write_gguf(resolve(model, fetch), file, self.weights, None, self.tools, lambda stage: None, original)
+
+    def export(self, paths: CyclePaths, listener: Listener) -> None:
+        """Write the file of a finished training, and say where it is."""
+        with waiting(listener, f"writing {paths.gguf}"):
+            self.write(paths.final_model, paths.gguf)
+        listener(Note(f"for llama.cpp: {paths.gguf} ({self.weights})"))
+
+
+def gguf_file(source: ModelSource) -> Path | None:
+    """The GGUF file that a model is; ``None`` for a directory."""
+    path = local_path(source)
+    return path if path is not None and path.is_file() else None

@@ -10,21 +10,25 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import asdict, dataclass, replace
 from functools import cache, partial
 from pathlib import Path
 
 from halo_forge._util.privacy import without_home
-from halo_forge.errors import TemplateRefused
+from halo_forge.errors import TemplateRefused, TrainingError
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.raft import completion
+from halo_forge.raft.advice import why_nothing_was_kept
 from halo_forge.raft.conversations import Encoded, Unlearnable, remark_lines
+from halo_forge.raft.enums import KeepMerged
 from halo_forge.raft.episodes import encode_episode
 from halo_forge.raft.examples import context_length, from_teacher, to_example, write_examples
+from halo_forge.raft.merged import drop_merged_weights
 from halo_forge.raft.phases import Runner
 from halo_forge.raft.plan import CyclePaths, Plan, RunPaths
 from halo_forge.raft.select import (
+    Rules,
     TrainingCandidate,
     TrainingSelection,
     Unfit,
@@ -32,7 +36,15 @@ from halo_forge.raft.select import (
     select,
     select_randomly,
 )
-from halo_forge.raft.summary import all_tries, drawn_figures, energy_wh, measured_training, summary, training_figures
+from halo_forge.raft.summary import (
+    all_tries,
+    drawn_figures,
+    energy_wh,
+    measured_training,
+    record_groups,
+    summary,
+    training_figures,
+)
 from halo_forge.raft.teacher import Teacher
 from halo_forge.raft.training import ADAPTER, FINAL_MODEL, TrainSettings, read_figures
 from halo_forge.results.raft_run import Dropped
@@ -50,6 +62,7 @@ class Cycles:
     Attributes:
         problems: all problems that may be trained on, by id.
         load_tokenizer: loads the prompt encoder of the trained model, which takes a while.
+        merged: which models keep their merged weights.
     """
 
     plan: Plan
@@ -57,6 +70,7 @@ class Cycles:
     runner: Runner
     problems: dict[str, Problem]
     load_tokenizer: Callable[[], PromptTokenizer]
+    merged: KeepMerged = KeepMerged.ALL
 
     def run(self, number: int) -> None:
         """Run the unfinished steps of cycle `number`. The earlier cycles have to be complete."""
@@ -72,12 +86,22 @@ class Cycles:
             self._draw(number)
         self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: training")
         if not cycle_paths.selection.exists():
-
-            def program(candidate: TrainingCandidate) -> str | None:
-                return normalised_program(self._problem(candidate), candidate.sample)
-
-            self._keep(cycle_paths, select(self.candidates(number), program, self.plan.rules, self._unfit()))
+            self._keep(cycle_paths, self._select(number, self.plan.rules))
+        if not json.loads(cycle_paths.selection.read_bytes())["kept"]:
+            raise TrainingError(why_nothing_was_kept(self.plan, partial(self._select, number)))
         self._train(cycle_paths, number, self.trained_from(number), self.plan.training)
+
+    def _select(self, number: int, rules: Rules) -> TrainingSelection:
+        def program(candidate: TrainingCandidate) -> str | None:
+            return normalised_program(self._problem(candidate), candidate.sample)
+
+        return select(self.candidates(number), program, rules, self._unfit())
+
+    def keep_merged(self, needed: Collection[int], up_to: int) -> None:
+        """With ``--keep-merged chosen``, leave merged weights only to the `needed` ones of the first cycles."""
+        for number in range(1, up_to + 1):
+            if self.merged is KeepMerged.CHOSEN and number not in needed:
+                drop_merged_weights(self.paths.cycle(number))
 
     def _draw(self, number: int) -> None:
         plan, output = self.plan, self.paths.cycle(number).samples
@@ -110,7 +134,7 @@ class Cycles:
             self._keep(cycle_paths, select_randomly(self.candidates(1), count, self.plan.rules.seed, self._unfit()))
         settings = record["settings"]["training"]
         settings["micro_batch"] = self.plan.training.micro_batch
-        self._train(cycle_paths, 0, self.plan.base, TrainSettings(**settings))
+        self._train(cycle_paths, 0, self.plan.base, TrainSettings.from_json(settings))
 
     def parent(self, number: int) -> Path:
         """The model that generates the samples of a cycle, unless a teacher does."""
@@ -186,7 +210,7 @@ class Cycles:
     def _train(self, cycle_paths: CyclePaths, number: int, base: Path, settings: TrainSettings) -> None:
         self.runner.progress.kept(json.loads(cycle_paths.selection.read_bytes()))
         started = time.time()
-        self.runner.trainer.train(base, cycle_paths, settings)
+        self.runner.trainer.train(base, cycle_paths, settings, after=self.parent(number) if number else None)
         drawn = drawn_figures(cycle_paths.samples) if cycle_paths.samples.exists() else None
         trained = measured_training(cycle_paths.energy)
         parts = [trained] if drawn is None else [drawn["hardware"], trained]
@@ -194,7 +218,7 @@ class Cycles:
             "cycle": number,
             "parent": str(base),
             "seed": self.plan.seed_of(number),
-            "settings": {"training": asdict(settings), "rules": asdict(self.plan.rules)},
+            "settings": {"training": settings.as_json(), "rules": asdict(self.plan.rules)},
             "halo_forge": __version__,
             "drawn": drawn,
             "selection": json.loads(cycle_paths.selection.read_bytes()),
@@ -233,7 +257,9 @@ def run(cycles: Cycles, resumed: int) -> JSONObject:
         if plan.dev:
             progress.phase(f"cycle {number} of {plan.cycles}: the dev problems")
             _test(cycles, paths.cycle(number).final_model, "dev", paths.cycle(number).dev)
+        cycles.keep_merged({choose(cycles, number), number}, number)  # the newest one writes the next samples
     chosen = choose(cycles)
+    cycles.keep_merged({chosen}, plan.cycles)
     if plan.test:
         progress.phase(f"final: the test problems, with the model of cycle {chosen}")
         _test(cycles, paths.cycle(chosen).final_model, "test", paths.final)
@@ -241,23 +267,25 @@ def run(cycles: Cycles, resumed: int) -> JSONObject:
             cycles.run_sham(chosen)
             progress.phase("sham: the test problems")
             _test(cycles, paths.sham.final_model, "test", paths.sham_result)
+            if cycles.merged is KeepMerged.CHOSEN:
+                drop_merged_weights(paths.sham)
     run_summary = without_home(summary(plan, paths, chosen, resumed))
     files.atomic_write(paths.summary, [encode_document(run_summary)])
     return run_summary
 
 
-def choose(cycles: Cycles) -> int:
+def choose(cycles: Cycles, up_to: int | None = None) -> int:
     """The cycle with the best pass@1 on the dev problems (the later one in a tie), or the last if there are none."""
-    plan, paths = cycles.plan, cycles.paths
-    if not plan.dev:
-        return plan.cycles
+    paths, last = cycles.paths, up_to or cycles.plan.cycles
+    if not cycles.plan.dev:
+        return last
 
     def rank(number: int) -> tuple[float, float, int]:
         """Sort key: pass@1, then the compile rate, which is more informative if hardly anything passes."""
         data = json.loads(paths.cycle(number).dev.read_bytes())
         return float(data["pass_at_k"]["1"]), float(data["compile_rate"]), number
 
-    return max(range(1, plan.cycles + 1), key=rank)
+    return max(range(1, last + 1), key=rank)
 
 
 def _test(cycles: Cycles, model: Path, part: str, output: Path) -> None:
@@ -266,3 +294,5 @@ def _test(cycles: Cycles, model: Path, part: str, output: Path) -> None:
     cycles.runner.sample(
         model, prompts, cycles.paths.ids(part), plan.tested, plan.seed_of(0), output, one_try=part == "dev"
     )
+    if part == "test":
+        record_groups(output, dict(zip(plan.test, plan.concepts, strict=True)))

@@ -9,7 +9,7 @@ import json
 import shutil
 import signal
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
@@ -19,14 +19,19 @@ from halo_forge.errors import ChildHung, ModelError, PhaseFailed, RunKilled, Tra
 from halo_forge.events import Listener
 from halo_forge.hardware.sampler import find_devices, measure
 from halo_forge.hardware.session import encode_session
+from halo_forge.models.directories import Checkpoint, resolve
+from halo_forge.models.gguf import sha256_of
 from halo_forge.models.gpu_advice import require_training_packages
+from halo_forge.models.hub import fetch
 from halo_forge.models.packages import not_installed
 from halo_forge.models.prompt_style import record_style
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import find_model
 from halo_forge.raft import child
 from halo_forge.raft.plan import CyclePaths, Plan, Sampling
 from halo_forge.raft.teacher import Teacher
-from halo_forge.raft.training import ADAPTER, FIGURES, FINAL_MODEL, TRAINING_STAGE, Job, Step, TrainSettings
+from halo_forge.raft.training import ADAPTER, FIGURES, FINAL_MODEL, Job, Step, TrainSettings, memory_advice
+from halo_forge.results.stages import stage_id
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.spec import RunSettings, RunSpec
@@ -87,20 +92,25 @@ class Trainer:
     Attributes:
         processes: number of training processes, one for each GPU (accelerate starts several; that is untested).
         measuring: a context manager for the training, called with the file for the hardware measurements.
-        prompt_style: finds the style of the examples' prompts, which is stored with the trained model.
+        load_tokenizer: loads the encoder of the examples. Its style of prompts is stored with the trained model.
+        unpacked_from: the GGUF file of the untrained model, if it is one.
     """
 
     processes: int
     cancel: threading.Event
     progress: TrainingObserver
     measuring: Callable[[Path], AbstractContextManager[None]]
-    prompt_style: Callable[[], PromptStyle] | None = None
+    load_tokenizer: Callable[[], PromptTokenizer] | None = None
+    unpacked_from: Path | None = None
 
-    def train(self, base: Path, paths: CyclePaths, settings: TrainSettings, *, trial: bool = False) -> None:
+    def train(
+        self, base: Path, paths: CyclePaths, settings: TrainSettings, *, trial: bool = False, after: Path | None = None
+    ) -> None:
         """Train on the examples of `paths`, and write the adapter, the merged weights and the figures there.
 
         Args:
-            trial: make a single step, and write nothing.
+            trial: make a single step, only to see whether everything works.
+            after: the model of the previous stage of training, if that is not `base`.
 
         Raises:
             TrainingError: the training was refused or failed.
@@ -110,22 +120,32 @@ class Trainer:
         for name in (ADAPTER, FINAL_MODEL):  # an interrupted training may have written a part of them
             shutil.rmtree(work / name, ignore_errors=True)
         work.mkdir(parents=True, exist_ok=True)
-        job = work / "job.json"
-        Job(base, paths.examples, work, settings, self.processes, trial).write(job)
-        command = ["halo_forge.raft.train", str(job)]
-        if self.processes > 1:
-            command = ["accelerate.commands.launch", "--num_processes", str(self.processes), "--module", *command]
+        job = Job(base, paths.examples, work, settings, self.processes, trial)
         with paths.log.open("w+b") as log, self.measuring(paths.energy):
-            self._run(command, log.fileno(), paths.log)
-        if not trial and self.prompt_style is not None:
+            self._run(job, log.fileno(), paths.log)
+        if not trial and self.load_tokenizer is not None:
+            stages = [*self._stages_of(after or base), stage_id(Checkpoint(work / ADAPTER).sha256())]
             for name in (ADAPTER, FINAL_MODEL):
-                record_style(work / name, self.prompt_style())
-        for name in () if trial else (ADAPTER, FINAL_MODEL, FIGURES):
+                record_style(work / name, self.load_tokenizer().style, stages)
+        for name in (ADAPTER, FINAL_MODEL, FIGURES):
             shutil.rmtree(paths.root / name, ignore_errors=True)
             (work / name).replace(paths.root / name)
         shutil.rmtree(work)
 
-    def _run(self, command: list[str], log: int, log_path: Path) -> None:
+    def _stages_of(self, model: Path) -> Sequence[str]:
+        """The stages of a model. One that halo-forge has not trained is known by the hash that its results have."""
+        weights = resolve(model, fetch)
+        if recorded := weights.stages():
+            return recorded
+        packed = [] if self.unpacked_from is None else [sha256_of(self.unpacked_from)]
+        return [stage_id(digest) for digest in (*packed, weights.sha256())]
+
+    def _run(self, job: Job, log: int, log_path: Path) -> None:
+        file = job.place / "job.json"
+        job.write(file)
+        command = ["halo_forge.raft.train", str(file)]
+        if self.processes > 1:
+            command = ["accelerate.commands.launch", "--num_processes", str(self.processes), "--module", *command]
         failed: list[str] = []
         stages = ["starting the trainer"]
 
@@ -144,6 +164,8 @@ class Trainer:
                 self.progress.note(message["note"])
             elif "failed" in message:
                 failed.append(message["failed"])
+            elif "out_of_memory" in message:
+                failed.append(f"the GPU's memory ran out while {stages[-1]}; {memory_advice(job, stages[-1])}")
 
         self.progress.stage(stages[0])
         try:
@@ -153,13 +175,13 @@ class Trainer:
         finally:
             self.progress.ended()
         if failed or status:
-            raise TrainingError(failed[0] if failed else _exit_message(status, stages[-1], log_path))
+            raise TrainingError(failed[0] if failed else _exit_message(job, status, stages[-1], log_path))
 
 
-def _exit_message(status: int, stage: str, log: Path) -> str:
+def _exit_message(job: Job, status: int, stage: str, log: Path) -> str:
     if status != -signal.SIGKILL:
         return f"the process that trains ended ({status}) while {stage}; see {log}"
-    advice = "lower --micro-batch" if stage == TRAINING_STAGE else "free some memory, or train a smaller model"
+    advice = memory_advice(job, stage)
     return f"the process that trains was killed while {stage}, as the system does when memory runs out; {advice}"
 
 

@@ -90,6 +90,7 @@ class Plan:
     def identity(self) -> JSONObject:
         """The plan as JSON."""
         plan = {**_without(asdict(self), ("teacher",)), "base": str(self.base), "settings": self.settings.given()}
+        plan["training"] = self.training.as_json()
         if self.teacher is not None:
             plan["teacher"] = self.teacher.identity()
         data: JSONObject = json.loads(json.dumps(plan))
@@ -128,6 +129,7 @@ class CyclePaths:
     adapter = property(lambda self: self.root / ADAPTER)
     final_model = property(lambda self: self.root / FINAL_MODEL)
     figures = property(lambda self: self.root / FIGURES)
+    gguf = property(lambda self: self.root / "model.gguf")
     work = property(lambda self: self.root / "tmp.training")
     log = property(lambda self: self.root / "training.log")
     energy = property(lambda self: self.root / "training.hardware.json")
@@ -349,8 +351,9 @@ def _relevant_settings(identity: JSONObject) -> JSONObject:
     """The settings that affect the outcome.
 
     The micro-batch size does not, so it may be lowered if memory runs out. Neither do the machines and workers that
-    judge, hardware measurement, or how the model and the limit were typed if they mean the same.
+    judge, hardware measurement, or how the model and the limit were typed if they mean the same. The minimum
+    of steps is no option, and earlier releases applied it to the user's ``--epochs`` too.
     """
-    training = {name: value for name, value in identity["training"].items() if name != "micro_batch"}
+    training = _without(identity["training"], ("micro_batch", "steps"))
     settings = {"prompt_revision": FIRST_PROMPT_REVISION} | _without(identity["settings"], _IRRELEVANT)
     return {**_without(identity, ("model", "limit", "settings")), "training": training, **settings}

@@ -20,10 +20,13 @@ from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, find
 from halo_forge.plan import Download, DryRun, EnginePlan, Precision, RunPlan
 from halo_forge.raft.agent import check_engines, check_tool_calling, solver_of, student_sampling
 from halo_forge.raft.completion import is_complete
+from halo_forge.raft.enums import KeepMerged
 from halo_forge.raft.examples import load_tokenizer
+from halo_forge.raft.export import Exporter
 from halo_forge.raft.plan import Plan, RunPaths
+from halo_forge.raft.resources import DiskNeeds, training_memory
 from halo_forge.raft.split import Split, refuse_trained_on
-from halo_forge.raft.trial import check_enough_steps, checked_model_bytes
+from halo_forge.raft.trial import check_enough_steps, disk_needs
 from halo_forge.runs.dry_run import with_downloads
 from halo_forge.runs.inputs import refuse_untrainable
 from halo_forge.runs.outputs import check_writable
@@ -36,6 +39,7 @@ from halo_forge.store.resume import StoredProgress, peek
 from halo_forge.types import Problem
 
 _UNOPENED = EnginePlan("auto")
+_BYTES_PER_TOKEN = 3
 
 
 def preview(
@@ -127,7 +131,16 @@ def _student(
     return base, *_opened(find_model(str(base), settings.engine), settings, problems)
 
 
-def checked_preview(plan: Plan, source: ModelSource, paths: RunPaths, parts: Split, *, fresh: bool) -> DryRun:
+def checked_preview(
+    plan: Plan,
+    source: ModelSource,
+    paths: RunPaths,
+    parts: Split,
+    keep: KeepMerged,
+    exporter: Exporter | None,
+    *,
+    fresh: bool,
+) -> DryRun:
     """The `preview` with engines and downloads, after the checks that need no loaded model.
 
     `plan.base` is not used, because the weights may not be there yet.
@@ -144,15 +157,38 @@ def checked_preview(plan: Plan, source: ModelSource, paths: RunPaths, parts: Spl
         downloads += more
     check_writable(paths.root, str(paths.root))
     check_enough_steps(plan)
-    size = f"of a size that is not known until {source.name} is here as safetensors"
+    notes: tuple[str, ...] = (f"memory and disk space are not known until {source.name} is here as safetensors",)
     if base is not None:
         plan = replace(plan, base=base)
         refuse_trained_on(base, plan)
-        size = f"of about {format_bytes(checked_model_bytes(base, paths.root))} each"
+        if exporter is not None:
+            exporter.check(base)
+        disk = disk_needs(plan, paths, keep, fresh=fresh)
+        disk.check(paths.root)
+        notes = training_notes(plan, parts, disk)
     paths.check(plan, knows_base=base is not None, fresh=fresh)
     found = preview(plan, paths, parts, student=student, teacher=teacher, fresh=fresh)
     first, *others = found.runs
-    models = pluralise(plan.cycles + (plan.control is not None), "trained model")
-    return replace(
-        found, runs=(with_downloads(first, downloads), *others), notes=(f"the disk also gets {models} {size}",)
+    return replace(found, runs=(with_downloads(first, downloads), *others), notes=notes)
+
+
+def check_student(plan: Plan, parts: Split) -> None:
+    """Raise `ModelError` if no engine can sample the model that is trained. No weights are loaded."""
+    if not student_sampling(plan).offers_tools:
+        _opened(find_model(str(plan.base), plan.settings.engine), plan.settings, parts.train)
+
+
+def training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...]:
+    """The memory and the disk space that the unfinished trainings need."""
+    if not disk.trainings:
+        return ()
+    sampling = student_sampling(plan)
+    length = longest_prompt(parts.train, sampling) // _BYTES_PER_TOKEN + sampling.max_tokens
+    at_once = plan.training.at_once
+    bfloat16, float32 = (format_bytes(int(size)) for size in training_memory(plan.base, at_once * length))
+    models, size = pluralise(disk.trainings, "trained model"), format_bytes(disk.total(disk.keep))
+    return (
+        f"training needs about {bfloat16} of memory in bfloat16, or {float32} in float32, for "
+        f"{pluralise(at_once, 'example')} of {length:,} tokens at once",
+        f"the disk also gets {models}, about {size} in all",
     )

@@ -10,7 +10,6 @@ import os
 import shutil
 import threading
 import time
-from dataclasses import asdict
 from functools import partial
 from pathlib import Path
 
@@ -22,19 +21,21 @@ from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, resolve
 from halo_forge.models.hub import fetch
 from halo_forge.models.prompt_style import trained_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.registry import find_model
+from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.raft import completion
 from halo_forge.raft.conversations import remark_lines
 from halo_forge.raft.examples import context_length, load_tokenizer, write_examples
-from halo_forge.raft.export import check_exportable, export
+from halo_forge.raft.export import Exporter, gguf_file
 from halo_forge.raft.phases import Trainer, check_installed, measure_training
 from halo_forge.raft.plan import CyclePaths
 from halo_forge.raft.progress import TrainingProgress
+from halo_forge.raft.resources import DiskNeeds, model_bytes
 from halo_forge.raft.result import TrainingResult
 from halo_forge.raft.sft_data import read_data
-from halo_forge.raft.spec import SftSpec, weight_type
+from halo_forge.raft.spec import SftSpec
 from halo_forge.raft.summary import measured_training, training_figures
 from halo_forge.raft.training import ADAPTER, FINAL_MODEL, read_figures
+from halo_forge.raft.trial import remove_killed_trials, try_training
 from halo_forge.runs.inputs import trainable
 from halo_forge.store import files
 from halo_forge.store.identity import differences
@@ -66,14 +67,18 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
     base = trainable(source, listener, cancel)
     _check_output_directory(paths.root, base)
     requested = _identity(spec, base)
+    exporter = Exporter.of(spec, source, cancel)
+    if exporter is not None:
+        exporter.check(base)
     if completion.is_complete(paths.root) and not spec.fresh:
         _refuse_other_settings(paths, requested)
         listener(Note(f"{paths.root} is complete already; --fresh trains again"))
     else:
-        figures = _train(spec, base, paths, listener, cancel)
+        figures = _train(spec, source, base, exporter, listener, cancel)
         files.atomic_write(paths.record, [encode_document({"asked": requested, **figures})])
         completion.mark_complete(paths.root, [ADAPTER, FINAL_MODEL, paths.record.name, paths.examples.name])
-    export(weight_type(spec.export), paths.final_model, source, paths.root, listener)
+    if exporter is not None:
+        exporter.export(paths, listener)
     return TrainingResult(paths.final_model, paths.record, json.loads(paths.record.read_bytes()))
 
 
@@ -89,19 +94,37 @@ def _identity(spec: SftSpec, base: Path) -> JSONObject:
         "data": str(spec.data),
         "data_sha256": sha256,
         "prompt_style": PromptStyle(spec.prompt_style).value,
-        "settings": asdict(spec.train_settings(spec.seed)),
+        "settings": spec.train_settings(spec.seed).as_json(),
     }
 
 
-def _train(spec: SftSpec, base: Path, paths: SftPaths, listener: Listener, cancel: threading.Event) -> JSONObject:
+def _train(
+    spec: SftSpec,
+    source: ModelSource,
+    base: Path,
+    exporter: Exporter | None,
+    listener: Listener,
+    cancel: threading.Event,
+) -> JSONObject:
     """Read the data and train on it. Returns the figures for the record."""
-    check_exportable(weight_type(spec.export), base)
+    paths = SftPaths(Path(spec.output))
     tokenizer = _tokenizer(base, PromptStyle(spec.prompt_style))
     data = read_data(str(spec.data), tokenizer, context_length(base), cancel)
     examples = data.examples
     settings = spec.train_settings(spec.seed)
-    settings.planned_steps(len(examples))  # raises if there are too few, before anything is written
+    settings.planned_steps(len(examples), spec.train_gpus)  # raises if there are too few, before anything is written
+
+    measuring = partial(measure_training, enabled=spec.hardware_metrics)
+    trainer = Trainer(
+        spec.train_gpus, cancel, TrainingProgress(listener), measuring, lambda: tokenizer, gguf_file(source)
+    )
+    disk = DiskNeeds(1, model_bytes(base))
+    disk.check(paths.root)
+    listener(Note("trying a step of training"))
+    try_training(trainer, base, settings, exporter, paths.root, disk)
+
     _lock_folder(paths.root)
+    remove_killed_trials(paths.root)
     if spec.fresh:
         shutil.rmtree(paths.work, ignore_errors=True)
     write_examples(paths.examples, examples)
@@ -112,8 +135,6 @@ def _train(spec: SftSpec, base: Path, paths: SftPaths, listener: Listener, cance
     for line in remark_lines(data.remarks):
         listener(Note(line))
     started = time.time()
-    measuring = partial(measure_training, enabled=spec.hardware_metrics)
-    trainer = Trainer(spec.train_gpus, cancel, TrainingProgress(listener), measuring, lambda: tokenizer.style)
     trainer.train(base, paths, settings)
     return {
         "halo_forge": __version__,
@@ -152,13 +173,18 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     keep = "choose another --output, or keep it aside with --fresh"
     try:
         stored: JSONObject = dict(json.loads(paths.record.read_bytes())["asked"])
-        found = differences(stored, requested)
+        found = differences(_relevant(stored), _relevant(requested))
     except (OSError, ValueError, LookupError, TypeError, AttributeError):
         raise StoreError(f"{paths.record} is damaged; {keep}") from None
     if found:
         raise StoreError(
             f"{paths.root} holds a model that was trained with other settings ({'; '.join(found[:6])}); {keep}"
         )
+
+
+def _relevant(identity: JSONObject) -> JSONObject:
+    """Without the minimum of steps. That is no option, and earlier releases applied it to ``--epochs`` too."""
+    return identity | {"settings": identity["settings"] | {"steps": None}}
 
 
 def _lock_folder(root: Path) -> None:

@@ -5,15 +5,16 @@ As in `halo_forge.runs.spec`, a field has the name of its option, and nothing is
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from enum import StrEnum
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, BeforeValidator, model_validator
 
 from halo_forge.errors import UserError
-from halo_forge.raft.enums import Control, Keep
+from halo_forge.raft.enums import DEFAULT_LAYERS, Control, Keep, KeepMerged, Layers
 from halo_forge.raft.teacher import Teacher, parse_teacher_options
-from halo_forge.raft.training import TrainSettings
+from halo_forge.raft.training import DEFAULT_STEPS, TrainSettings
 from halo_forge.runs.fields import PathName, Settings, allowed, option, parsed_by
 from halo_forge.runs.spec import RunSettings, StyleName
 from halo_forge.types import Feedback, PromptStyle
@@ -64,13 +65,24 @@ def _must(is_allowed: Callable[[Any], bool], advice: str) -> AfterValidator:
     return allowed(is_allowed, advice, fault=None)
 
 
-def _one_of(kind: type[Keep] | type[Control]) -> BeforeValidator:
-    def parse(name: Any) -> Keep | Control:
+def _one_of(kind: type[StrEnum], setting: str) -> BeforeValidator:
+    def parse(name: Any) -> StrEnum:
         if name not in tuple(kind):
-            raise UserError(f"--{kind.__name__.lower()} {name}: give {' or '.join(kind)}")
+            raise UserError(f"{option(setting)} {name}: give {' or '.join(kind)}")
         return kind(name)
 
     return parsed_by(parse)
+
+
+def _layers(given: object) -> tuple[Layers, ...]:
+    """The kinds of layers in a list, or in a text with commas, in a fixed order."""
+    text = ",".join(map(str, given)) if isinstance(given, list | tuple) else str(given)
+    names = {name.strip() for name in text.split(",")}
+    if "vision" in names:
+        raise UserError("--layers vision: the examples have no images, so these layers cannot learn; leave it out")
+    if not names <= set(Layers):
+        raise UserError(f"--layers {text}: give some of {', '.join(Layers)}, with commas between them")
+    return tuple(kind for kind in Layers if kind in names)
 
 
 def _only_errors(kind: object) -> object:
@@ -107,8 +119,10 @@ class LoraSettings(Settings):
     batch_size: _Count = 8
     micro_batch: _Count = 4
     rank: _Count = 16
+    layers: Annotated[tuple[Layers, ...] | Sequence[str] | str, parsed_by(_layers)] = DEFAULT_LAYERS
     train_gpus: _Count = 1
     export: str | None = None
+    llama_cpp: PathName | None = None
 
     @model_validator(mode="after")
     def _can_be_trained(self) -> Self:
@@ -116,7 +130,8 @@ class LoraSettings(Settings):
             raise UserError(
                 f"--batch-size {self.batch_size} cannot be shared by {self.train_gpus} GPUs; give a multiple of that"
             )
-        weight_type(self.export)
+        if weight_type(self.export) is None and self.llama_cpp is not None:
+            raise UserError("--llama-cpp is only needed to write a GGUF file; add --export gguf, or leave it out")
         return self
 
     def train_settings(self, seed: int) -> TrainSettings:
@@ -124,11 +139,13 @@ class LoraSettings(Settings):
         return TrainSettings(
             learning_rate=self.learning_rate,
             epochs=self.epochs,
+            steps=0 if "epochs" in self.model_fields_set else DEFAULT_STEPS,
             batch=self.batch_size,
             micro_batch=self.micro_batch,
             rank=self.rank,
             alpha=2 * self.rank,
             seed=seed,
+            layers=_layers(self.layers),
         )
 
 
@@ -162,10 +179,11 @@ class RaftSettings(LoraSettings, RunSettings):
     seed: int = 0
     feedback: Annotated[Literal["errors"] | None, parsed_by(_only_errors)] = None
     dev_share: _Share = 0.1
-    keep: Annotated[Keep | Literal["accepted", "best"], _one_of(Keep)] = Keep.ACCEPTED
+    keep: Annotated[Keep | Literal["accepted", "best"], _one_of(Keep, "keep")] = Keep.ACCEPTED
     per_problem: _Count = 4
     solved_above: Annotated[float, _must(lambda share: 0 < share <= 1, "give a share above 0, up to 1")] = 0.9
     continue_training: bool = False
+    keep_merged: Annotated[KeepMerged | Literal["all", "chosen"], _one_of(KeepMerged, "keep_merged")] = KeepMerged.ALL
     allow_in_process: bool = False
     teacher: PathName | None = None
     teacher_option: Annotated[Mapping[str, Any], parsed_by(parse_teacher_options)] = {}
@@ -216,7 +234,7 @@ class FullSettings(RaftSettings):
     train_prompts: PathName | None = None
     train_only: PathName | None = None
     test_share: _Share = 0.3
-    control: Annotated[Control | Literal["sham"] | None, _one_of(Control)] = None
+    control: Annotated[Control | Literal["sham"] | None, _one_of(Control, "control")] = None
 
     @model_validator(mode="after")
     def _leaves_something_to_train_on(self) -> Self:

@@ -7,18 +7,20 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict
+from functools import partial
 from itertools import groupby
 from operator import itemgetter
 from pathlib import Path
 from statistics import median
 
+from halo_forge.comparison.build import paired
 from halo_forge.comparison.checks import setting_differences
-from halo_forge.comparison.statistics import clustered_mean
+from halo_forge.comparison.types import Direction
 from halo_forge.hardware.figures import summarize_hardware
 from halo_forge.hardware.session import decode_session
-from halo_forge.metrics import mean_pass_at_k, mean_rate, pass_at_k
+from halo_forge.metrics import mean_pass_at_k, mean_rate
 from halo_forge.raft.episodes import ended_by_itself
 from halo_forge.raft.plan import CyclePaths, Plan, RunPaths
 from halo_forge.raft.teacher import teacher_cost
@@ -29,6 +31,8 @@ from halo_forge.results.caveats import caveats_of
 from halo_forge.results.raft_run import BETTER, UNDECIDED, UNLIKE, WORSE
 from halo_forge.results.tries import counts_after
 from halo_forge.store import JudgedSample, PhaseSpans, RunFiles, phase_spans, read_samples_file
+from halo_forge.store.files import atomic_write
+from halo_forge.store.lines import encode_document
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Estimate, Feedback, JSONObject, Outcome
 from halo_forge.version import __version__
@@ -142,6 +146,11 @@ def training_figures(figures: TrainFigures) -> JSONObject:
     return {
         "examples": figures.examples,
         "steps": len(figures.steps),
+        "epochs": len(figures.steps) / figures.pass_steps,
+        "layers": figures.layers,
+        "frozen_layers": figures.frozen,
+        "end_token": figures.end_token,
+        "gradient_checkpointing": figures.checkpointing,
         "sum_learning_rate": figures.sum_lr,
         "loss_start": start,
         "loss_end": end,
@@ -192,12 +201,9 @@ Counts = dict[str, tuple[int, int]]
 Concepts = dict[str, str]
 """Problem id -> concept."""
 
-_SIGNIFICANCE_LEVEL = 0.05
-
 
 def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObject:
     """The summary of a run, as JSON."""
-    concepts = dict(zip(plan.test, plan.concepts, strict=True))
     return {
         "model": plan.model,
         **({} if plan.teacher is None else {"teacher": _teacher(paths.cycle(1))}),
@@ -207,7 +213,7 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
         "problems": {part: len(getattr(plan, part)) for part in ("train", "dev", "test")},
         "cycles": [_cycle_record(paths.cycle(number)) for number in range(1, plan.cycles + 1)],
         "sham": _cycle_record(paths.sham) if paths.sham_result.exists() else None,
-        "test": _tests(paths, concepts) if plan.test else None,
+        "test": _tests(paths) if plan.test else None,
         "seconds": paths.seconds(),
         "plan": plan.identity(),
         "halo_forge": __version__,
@@ -228,14 +234,14 @@ def _cycle_record(cycle_paths: CyclePaths) -> JSONObject:
     return record
 
 
-def _tests(paths: RunPaths, concepts: Concepts) -> JSONObject:
+def _tests(paths: RunPaths) -> JSONObject:
     """The figures of the baseline, final and control (sham) models on the test problems, and their differences."""
     results = {"baseline": paths.baseline, "final": paths.final}
     if paths.sham_result.exists():
         results["sham"] = paths.sham_result
     pairs = [("final", "baseline")] + ([("final", "sham"), ("sham", "baseline")] if "sham" in results else [])
     apart = {f"{a} - {b}": _condition_differences(results[a], results[b]) for a, b in pairs}
-    differences = {f"{a} - {b}": _differences(results[a], results[b], concepts) for a, b in pairs}
+    differences = {f"{a} - {b}": _differences(results[a], results[b]) for a, b in pairs}
     for pair in filter(apart.get, differences):
         differences[pair] = {measure: {**found, "verdict": UNLIKE} for measure, found in differences[pair].items()}
     return {
@@ -251,28 +257,53 @@ def _condition_differences(a: Path, b: Path) -> list[str]:
     return setting_differences([result.model_copy(update={"path": Path(result.path).name}) for result in found])
 
 
-def _differences(a: Path, b: Path, concepts: Concepts) -> JSONObject:
-    """Paired differences of two results on the same problems. Problems of one concept count as one observation."""
+def record_groups(result: Path, concepts: Concepts) -> None:
+    """Record in a test's result which problems share a concept, so that every comparison counts them as one."""
+    data = json.loads(result.read_bytes())
+    members: dict[str, list[str]] = {}
+    for name in data["problems"]:
+        members.setdefault(concepts[name], []).append(name)
+    groups = {name: min(names) for names in members.values() if len(names) > 1 for name in names}
+    if any(data["problems"][name].get("group") != group for name, group in groups.items()):
+        for name, group in groups.items():
+            data["problems"][name]["group"] = group
+        atomic_write(result, [encode_document(data)])
+
+
+def _differences(a: Path, b: Path) -> JSONObject:
+    """Paired differences of two results on the same problems, as ``benchmark compare`` calculates them."""
+    results = load_results([str(a), str(b)]).results
     ours, theirs = problem_counts(a), problem_counts(b)
-    groups = {name: concepts[name] for name in sorted(ours.keys() & theirs.keys())}
     most = min(count.n for count in (*ours.values(), *theirs.values()))
     passed = [{name: (c.n, c.c) for name, c in counts.items()} for counts in (ours, theirs)]
     compiled = [{name: (c.n, c.compiled or 0) for name, c in counts.items()} for counts in (ours, theirs)]
-    result = load_results([a]).results[0]
-    tries = result.most_tries
+    tries = results[0].most_tries
     after = [found for counts in (ours, theirs) if tries > 1 and (found := counts_after(counts, tries))]
+    of = partial(_difference, results)
     return {
-        "pass_at_1": _difference(groups, 1, *passed),
-        f"pass_at_{most}": _difference(groups, most, *passed),
-        **({f"pass_after_{tries}_tries": _difference(groups, 1, *after)} if len(after) == 2 else {}),
-        "strict_pass_at_1": _difference(groups, 1, strict_counts(a), strict_counts(b)),
-        "compile_rate": _difference(groups, 1, *compiled),
-        **({} if result.agent is None else {"format_rate": _difference(groups, 1, *map(format_counts, (a, b)))}),
+        "pass_at_1": of(passed),
+        f"pass_at_{most}": of(passed, most),
+        **({f"pass_after_{tries}_tries": of(after)} if len(after) == 2 else {}),
+        "strict_pass_at_1": of([strict_counts(a), strict_counts(b)]),
+        "compile_rate": of(compiled),
+        **({} if results[0].agent is None else {"format_rate": of([format_counts(a), format_counts(b)])}),
     }
 
 
-def _difference(groups: Concepts, k: int, a: Counts, b: Counts) -> JSONObject:
-    found = clustered_mean([pass_at_k(*a[name], k) - pass_at_k(*b[name], k) for name in groups], list(groups.values()))
-    excludes_zero = found.low is not None and found.high is not None and (found.low > 0 or found.high < 0)
-    is_significant = excludes_zero and found.p_value <= _SIGNIFICANCE_LEVEL
-    return {**asdict(found), "verdict": (BETTER if found.value > 0 else WORSE) if is_significant else UNDECIDED}
+def _difference(results: Sequence[Result], counts: Sequence[Counts], k: int = 1) -> JSONObject:
+    """The difference of two results if their problems had these counts."""
+    a, b = map(_with_counts, results, counts)
+    pair = paired(a, b, k)
+    verdict = UNDECIDED
+    if pair.distinguishable:
+        verdict = BETTER if pair.direction is Direction.BETTER else WORSE
+    figures = {"value": pair.difference, "low": pair.low, "high": pair.high, "p_value": pair.p_value}
+    return figures | {"clusters": pair.groups, "verdict": verdict}
+
+
+def _with_counts(result: Result, counts: Counts) -> Result:
+    problems = {
+        name: ProblemCount(n=counts[name][0], c=counts[name][1], group=problem.group)
+        for name, problem in (result.problems or {}).items()
+    }
+    return result.model_copy(update={"problems": problems})

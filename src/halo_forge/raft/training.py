@@ -2,9 +2,9 @@
 
 The training itself is in `halo_forge.raft.train`.
 
-A training that changes nothing looks like a training that did not help. So these cases are refused: too few steps, a
-learning rate of 0, unchanged weights, and a gradient that is not finite or explodes. Published runs made no progress
-for such reasons.
+A training that changes nothing looks like a training that did not help. So these cases are refused: too few steps,
+unless the user asked for them, a learning rate of 0, unchanged weights, and a gradient that is not finite or explodes.
+Published runs made no progress for such reasons.
 """
 
 from __future__ import annotations
@@ -12,14 +12,17 @@ from __future__ import annotations
 import json
 import math
 from collections.abc import MutableMapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from statistics import mean, median
 
-from halo_forge.errors import TrainingError
+from halo_forge.errors import TrainingError, pluralise
+from halo_forge.raft.enums import DEFAULT_LAYERS, Layers
 from halo_forge.store import files
 from halo_forge.store.lines import encode_document
+from halo_forge.types import JSONObject
 
+DEFAULT_STEPS = 30
 MIN_STEPS = 20  # fewer adapter steps have never been observed to change a model
 EXPLODED = 50.0  # times the median of the gradient norms so far
 MERGED_GAP = 0.05  # nats; with float32 the gap is a thousandth of this
@@ -37,18 +40,19 @@ class TrainSettings:
     Attributes:
         learning_rate: the peak value; ``None`` means `default_learning_rate`.
         epochs: passes over the examples. More are made if `steps` would not be reached.
-        steps: minimum number of optimiser steps.
+        steps: minimum number of optimiser steps; 0 if the user has chosen the `epochs`.
         batch: examples per step.
         micro_batch: examples in memory at once.
         warmup: share of the steps before the peak learning rate, which then falls linearly to 0.
         clip: maximum gradient norm.
-        rank, alpha: of the LoRA adapter, which covers all linear layers except the last.
+        rank, alpha: of the LoRA adapter.
         bf16: multiply in bfloat16; the adapter itself stays in float32.
+        layers: the kinds of layers that get an adapter.
     """
 
     learning_rate: float | None = None
     epochs: float = 3.0
-    steps: int = 30
+    steps: int = DEFAULT_STEPS
     batch: int = 8
     micro_batch: int = 4
     warmup: float = 0.05
@@ -57,6 +61,19 @@ class TrainSettings:
     alpha: int = 32
     seed: int = 0
     bf16: bool | None = None
+    layers: tuple[Layers, ...] = DEFAULT_LAYERS
+
+    def as_json(self) -> JSONObject:
+        """The settings for a record. The default layers are left out, so that records of earlier releases match."""
+        record = asdict(self) | {"layers": [kind.value for kind in self.layers]}
+        if self.layers == DEFAULT_LAYERS:
+            del record["layers"]
+        return record
+
+    @classmethod
+    def from_json(cls, record: JSONObject) -> TrainSettings:
+        """The settings that `as_json` has written."""
+        return cls(**record | {"layers": tuple(map(Layers, record.get("layers", DEFAULT_LAYERS)))})
 
     @property
     def at_once(self) -> int:
@@ -67,22 +84,44 @@ class TrainSettings:
         """Optimiser steps in one pass over this many examples."""
         return math.ceil(examples / self.batch)
 
-    def planned_steps(self, examples: int) -> int:
+    def planned_steps(self, examples: int, processes: int = 1) -> int:
         """Optimiser steps for this many examples. Raises `TrainingError` if there would be too few."""
         if examples == 0:
+            raise TrainingError("there is no example to learn from")
+        steps = self.total_steps(examples)
+        if (remedy := self.remedy(examples, processes)) is not None:
+            passes = math.ceil(steps / self.pass_steps(examples))
             raise TrainingError(
-                "no sample was kept, so there is nothing to learn from; set --keep to best, or "
-                "start over (--fresh) with more --train-samples"
-            )
-        steps_per_pass = self.pass_steps(examples)
-        steps = max(math.ceil(self.epochs * steps_per_pass), min(self.steps, _MOST_EPOCHS * steps_per_pass))
-        if steps < MIN_STEPS:
-            raise TrainingError(
-                f"{examples} answers are {steps} steps in {math.ceil(steps / steps_per_pass)} passes, and fewer than "
-                f"{MIN_STEPS} do not change a model; lower --batch-size, or start over with more answers "
-                "(problems, data, --train-samples)"
+                f"{pluralise(examples, 'answer')} {'is' if examples == 1 else 'are'} {steps} steps in {passes} passes, "
+                f"and fewer than {MIN_STEPS} do not change a model; give {remedy}, or use more answers"
             )
         return steps
+
+    def remedy(self, examples: int, processes: int = 1) -> str | None:
+        """The option with which this many examples are enough for a training; ``None`` if they are already."""
+        if not self.steps or self.total_steps(examples) >= MIN_STEPS:
+            return None
+        batch = examples // 2 // processes * processes  # two steps in a pass, and an equal share for each GPU
+        return f"--batch-size {batch}" if batch else f"--epochs {MIN_STEPS}"
+
+    def length_note(self, examples: int) -> str | None:
+        """What the user should know if the training is longer than `epochs`, or is too short to help."""
+        steps, steps_per_pass = self.total_steps(examples), self.pass_steps(examples)
+        if steps < MIN_STEPS:
+            enough = math.ceil(MIN_STEPS / steps_per_pass)
+            return (
+                f"WARNING: --epochs {self.epochs:g} is {pluralise(steps, 'step')}, and fewer than {MIN_STEPS} hardly "
+                f"change a model; --epochs {enough} would be enough"
+            )
+        if steps >= self.epochs * steps_per_pass + 1:
+            return f"note: there are few answers, so they get {steps / steps_per_pass:.3g} epochs; --epochs sets that"
+        return None
+
+    def total_steps(self, examples: int) -> int:
+        """Optimiser steps for this many examples, however few they are."""
+        steps_per_pass = self.pass_steps(examples)
+        asked = math.ceil(round(self.epochs * steps_per_pass, 9))  # 1.1 times 10 is not quite 11
+        return max(asked, min(self.steps, _MOST_EPOCHS * steps_per_pass))
 
 
 def default_learning_rate(hidden: int) -> float:
@@ -118,14 +157,17 @@ class TrainFigures:
         sum_lr: sum of the learning rates of all steps.
         weight_change: Frobenius norm of everything that the adapter adds to the weights.
         relative_change: `weight_change` divided by the norm of the weights that the adapter changes.
-        kl_to_base: divergence from the base, as a mean over the tokens of the base's greedy answers to some prompts, in
-            nats.
-        same_greedy: for how many of `prompts_checked` base and adapter give the same greedy tokens as the merged
-            weights.
+        kl_to_base: divergence from the base, as a mean over the first tokens of some training answers, in nats.
+        same_greedy: for how many of `prompts_checked` the merged weights choose the same token as base and adapter at
+            every checked position.
         logit_gap: largest difference between their log-probabilities in float32; ``None`` if the model did not fit
             into memory in that type. Each layer is checked anyway.
         rounding_gap: the same difference after the merged weights were rounded to the base's original data type.
         tokens: number of training tokens in all passes, including prompts; ``None`` if not counted.
+        layers: for each kind of layer that learned, the number of its weight tensors with an adapter.
+        frozen: the kinds of layers that the model has and that got no adapter, ``vision`` among them.
+        end_token: the token that was learned in place of an end token that LoRA cannot learn, if any.
+        checkpointing: whether activations were computed again to save memory; ``None`` if not recorded.
     """
 
     examples: int
@@ -144,6 +186,18 @@ class TrainFigures:
     device: str
     dtype: str
     versions: dict[str, str]
+    layers: dict[str, int] = field(default_factory=dict)
+    frozen: list[str] = field(default_factory=list)
+    end_token: str | None = None
+    checkpointing: bool | None = None
+
+
+class Diverged(TrainingError):
+    """The loss or the gradient shows that the steps are too large. `what` is the observation."""
+
+    def __init__(self, what: str) -> None:
+        super().__init__(f"{what}; lower --learning-rate")
+        self.what = what
 
 
 def loss_start_and_end(losses: Sequence[float], pass_steps: int) -> tuple[float, float]:
@@ -162,8 +216,10 @@ def check_losses(steps: Sequence[Step], pass_steps: int) -> None:
     if not steps:
         raise TrainingError("the training made no step; raise --epochs")
     first, last = loss_start_and_end([step.loss for step in steps], pass_steps)
-    if last > RISEN * first:
-        raise TrainingError(f"the loss rose from {first:.3g} to {last:.3g}; lower --learning-rate")
+    # The few batches of a short training differ by more than that, unless they hold the same examples.
+    is_comparable = len(steps) >= min(MIN_STEPS, 2 * pass_steps)
+    if is_comparable and last > RISEN * first:
+        raise Diverged(f"the loss rose from {first:.3g} to {last:.3g}")
 
 
 def check_step(norms: Sequence[float], loss: float) -> None:
@@ -174,20 +230,16 @@ def check_step(norms: Sequence[float], loss: float) -> None:
     """
     last = norms[-1]
     if not math.isfinite(last):
-        raise TrainingError(f"the gradient norm of step {len(norms)} is {last}; lower --learning-rate")
+        raise Diverged(f"the gradient norm of step {len(norms)} is {last}")
     if last == 0 and loss > _CONVERGED_LOSS:  # some CPUs return 0 if the weights are too large to calculate with
-        raise TrainingError(
-            f"the gradient norm of step {len(norms)} is 0 at a loss of {loss:.3g}: the model learns nothing any more; "
-            "lower --learning-rate"
+        raise Diverged(
+            f"the gradient norm of step {len(norms)} is 0 at a loss of {loss:.3g}: the model learns nothing any more"
         )
     if len(norms) <= _MIN_NORMS_FOR_MEDIAN:
         return
     usual = median(norms[:-1])
     if usual > 0 and last > max(EXPLODED * usual, _ORDINARY_NORM):
-        raise TrainingError(
-            f"the gradient norm of step {len(norms)} is {last:.3g}, {last / usual:.0f} times the median; "
-            "lower --learning-rate"
-        )
+        raise Diverged(f"the gradient norm of step {len(norms)} is {last:.3g}, {last / usual:.0f} times the median")
 
 
 def check_figures(figures: TrainFigures) -> None:
@@ -201,6 +253,14 @@ def check_figures(figures: TrainFigures) -> None:
         raise TrainingError(
             f"the merged weights are not base and adapter: log-probabilities differ by {figures.logit_gap:.2g}"
         )
+
+
+def memory_advice(job: Job, stage: str) -> str:
+    """What to do if memory ran out in this stage of a job."""
+    at_once = job.settings_of_one_process.at_once
+    if stage == TRAINING_STAGE and at_once > 1:
+        return f"give --micro-batch {at_once // 2}"
+    return "free some memory, or train a smaller model"
 
 
 def prepare_environment(environment: MutableMapping[str, str]) -> None:
@@ -237,7 +297,7 @@ class Job:
         examples: file written by `halo_forge.raft.examples.write_examples`.
         place: the directory for `ADAPTER`, `FINAL_MODEL`, `FIGURES` and the checkpoints.
         processes: the number of training processes, one for each GPU.
-        trial: make a single step, and save nothing.
+        trial: make a single step, only to see whether everything works.
     """
 
     base: Path
@@ -247,17 +307,23 @@ class Job:
     processes: int = 1
     trial: bool = False
 
+    @property
+    def settings_of_one_process(self) -> TrainSettings:
+        """The settings with one process's share of the batch."""
+        return replace(self.settings, batch=max(1, self.settings.batch // self.processes))
+
     def write(self, path: Path) -> None:
         """Write the job to a file for the training process."""
         named = {"base": str(self.base), "examples": str(self.examples), "place": str(self.place)}
-        files.atomic_write(path, [encode_document(asdict(self) | named)])
+        files.atomic_write(path, [encode_document(asdict(self) | named | {"settings": self.settings.as_json()})])
 
     @classmethod
     def read(cls, path: Path) -> Job:
         """Read a job that `write` wrote."""
         data = json.loads(path.read_bytes())
         base, examples, directory = (Path(data[name]) for name in ("base", "examples", "place"))
-        return cls(base, examples, directory, TrainSettings(**data["settings"]), data["processes"], data["trial"])
+        settings = TrainSettings.from_json(data["settings"])
+        return cls(base, examples, directory, settings, data["processes"], data["trial"])
 
     def write_figures(self, figures: TrainFigures) -> None:
         """Write the figures of the training."""

@@ -57,9 +57,9 @@ def gate_sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: 
     problems = f"About {pluralise(rounded_up(candidate.more_problems), 'more problem')} would probably decide it"
     if candidate.samples_needed is not None:
         return f"{text} {problems}, or {rounded_up(candidate.samples_needed)} samples of each of these problems."
-    if pair.rerun_se is None:
+    if candidate.samples_may_decide:
         return f"{text} {problems}, and more samples might."
-    return f"{text} {problems}; more samples of these problems would not."
+    return f"{text} {problems}; more samples of these problems are very unlikely to."
 
 
 def claims(rule: Rule, baseline: str) -> tuple[str, str]:

@@ -85,6 +85,17 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
     return LoadedResults(with_names(swe_bench.matched(loaded.results, loaded.notes)), loaded.notes)
 
 
+def is_pattern(sources: Sequence[ResultSource]) -> bool:
+    """Whether a shell has expanded a pattern such as ``*.json``. Nobody names the settings of a run by hand."""
+    return any(not isinstance(source, Result) and os.fspath(source).endswith(_RUN) for source in sources)
+
+
+def is_unordered(sources: Sequence[ResultSource]) -> bool:
+    """Whether the results come in the order of their files' names, and not in one that the user chose."""
+    is_one_folder = len(sources) == 1 and not isinstance(sources[0], Result) and os.path.isdir(sources[0])
+    return is_one_folder or is_pattern(sources)
+
+
 def _unfinished_run(path: str) -> RunFiles | None:
     """The running or stopped run that `path` names; ``None`` for anything else."""
     files = files_of_run(path)

@@ -340,8 +340,13 @@ class FromModel:
         return {"model": model, "sampling": sampling, "samples": spec.samples_each, **tries, **self._prompt_facts()}
 
     def _model_identity(self) -> JSONObject:
-        info = {key: value for key, value in asdict(self._info).items() if key not in ("source", "size_bytes")}
+        info = {key: value for key, value in self._model_facts().items() if key not in ("source", "size_bytes")}
         return info | self._prompts_in_effect()
+
+    def _model_facts(self) -> JSONObject:
+        facts = asdict(self._info)
+        stages = list(facts.pop("stages"))
+        return facts | ({"stages": stages} if stages else {})
 
     def _prompts_in_effect(self) -> JSONObject:
         choice = prompt_choice(self._engine)
@@ -497,7 +502,7 @@ class FromModel:
         """The model's description for the result, with the engine versions and refused settings of all sessions."""
         stored = store.identity["model"]
         return (
-            asdict(self._info)
+            self._model_facts()
             | {"name": self._name, "size_bytes": self._size}
             | self._prompts_in_effect()
             | {key: stored[key] for key in identity.GROWING if key in stored}

@@ -17,7 +17,7 @@ from halo_forge.cli.options import (
     ProblemOptions,
     SamplingOptions,
 )
-from halo_forge.raft.enums import Control, Keep
+from halo_forge.raft.enums import Control, Keep, KeepMerged
 from halo_forge.types import PromptStyle
 
 Model = Annotated[
@@ -53,17 +53,21 @@ class TrainingOptions(Options):
     ] = None
     epochs: Annotated[
         float | None,
-        Option(
-            metavar="N",
-            help="Passes over the examples. Few examples get more, up to 10, to reach 30 steps.",
-            show_default="3",
-        ),
+        Option(metavar="N", help="Passes over the examples.", show_default="3, or up to 10 to reach 30 steps"),
     ] = None
     batch_size: Annotated[
         int | None, Option(metavar="N", help="Examples in each optimiser step.", show_default="8")
     ] = None
     micro_batch: Annotated[int | None, Option(metavar="N", help="Examples in memory at once.", show_default="4")] = None
     rank: Annotated[int | None, Option(metavar="N", help="The rank of the LoRA adapter.", show_default="16")] = None
+    layers: Annotated[
+        str | None,
+        Option(
+            metavar="KINDS",
+            help="The layers that learn: attention, mlp, experts or routers, with commas.",
+            show_default="all but routers",
+        ),
+    ] = None
     train_gpus: Annotated[int | None, Option(metavar="N", help="GPUs that train (accelerate).", show_default="1")] = (
         None
     )
@@ -73,6 +77,12 @@ class TrainingOptions(Options):
             metavar="gguf",
             help="Also write model.gguf for llama.cpp, in f16; or gguf:f32, gguf:bf16 or gguf:q8_0.",
             autocompletion=completion.exports,
+        ),
+    ] = None
+    llama_cpp: Annotated[
+        str | None,
+        options.path_option(
+            metavar="DIR", help="A clone of llama.cpp, if --export needs its converter.", show_default="on the PATH"
         ),
     ] = None
 
@@ -125,6 +135,9 @@ class CycleOptions(Options):
     continue_training: Annotated[
         bool, Option("--continue", help="Start each cycle's training from the previous model, not from the base.")
     ] = False
+    keep_merged: Annotated[
+        KeepMerged, Option(help="The cycles that keep their merged weights. The others keep only their adapters.")
+    ] = KeepMerged.ALL
     allow_in_process: Annotated[
         bool, Option("--allow-in-process", help="Allow problems whose tests run in the answer's process.")
     ] = False

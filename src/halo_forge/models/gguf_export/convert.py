@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+import json
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 from halo_forge._util.cache import free_bytes
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.directories import Checkpoint, short_name, weight_bytes
+from halo_forge.models.directories import Checkpoint, short_name, weight_bytes, weight_files
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter
-from halo_forge.models.gguf_export.tools import LlamaCppTools
-from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf, has_own_output_layer
-from halo_forge.models.prompt_style import record_style
+from halo_forge.models.gguf_export.tools import CONVERTER, NO_PREDICTION_LAYERS, LlamaCppTools, clone_advice
+from halo_forge.models.gguf_export.write import FILE_TYPES, check_supported, export_gguf, has_own_output_layer
+from halo_forge.models.llamacpp.library import LoadedModel
+from halo_forge.models.prompt_style import GGUF_STYLE_KEY, record_style, style_description, trained_style
 from halo_forge.store import files
 
+_CONTEXT = 256  # tokens, to load a file
+_ALWAYS_PREDICT = ("qwen3_next", "qwen3_5")  # the converter expects prediction layers, whatever the configuration says
 _LOSSLESS = {"bfloat16": "bf16", "float16": "f16", "float32": "f32"}  # torch's type -> the GGUF type that holds it
 
 
@@ -31,8 +36,12 @@ def write_gguf(
     imatrix: Path | None,
     tools: LlamaCppTools,
     stage: Callable[[str], None],
+    tokenizer_from: Path | None = None,
 ) -> None:
     """Write the file `target`, which appears complete or not at all. `stage` is told each long step.
+
+    Args:
+        tokenizer_from: the GGUF file that the model was trained from, if any.
 
     Raises:
         ModelError: the model cannot be converted, a program is missing, or the disk is too small.
@@ -52,16 +61,60 @@ def write_gguf(
             directory = _merged(weights, dtype, Path(name, short_name(weights.top)))
         stage(f"converting to {file_type}")
         try:
-            export_gguf(directory, file, file_type)
+            export_gguf(directory, file, file_type, tokenizer_from)
         except NeedsConverter as error:
-            tools.convert(directory, file, file_type, f"{weights.top}: {error.reason}")
+            options = [*_style_options(directory, Path(name)), *_prediction_options(directory, config)]
+            tools.convert(directory, file, file_type, f"{weights.top}: {error.reason}", options)
             _check_output_layer(directory, file, weights.top)
+            _check_loads(file, weights.top)
         if quantizes:
             stage(f"quantising to {quantization}")
             converted, file = file, Path(name, "quantized.gguf")
             tools.quantize(converted, file, quantization, imatrix)
         files.sync(file)
         file.replace(target)
+
+
+def check_writer(weights: Checkpoint, tools: LlamaCppTools) -> None:
+    """Raise `ModelError` if the model's architecture needs llama.cpp's converter, and that is not there."""
+    from halo_forge.models.transformers.load import read_config
+
+    try:
+        check_supported(weights.base, read_config(weights))
+    except NeedsConverter as error:
+        tools.converter(f"{weights.top}: {error.reason}")
+
+
+def _style_options(directory: Path, folder: Path) -> list[str]:
+    """The converter's options that record the prompt style of a trained model. Their file is put into `folder`."""
+    style = trained_style(Checkpoint(directory))
+    if style is None:
+        return []
+    metadata = folder / "metadata.json"
+    metadata.write_text(json.dumps({GGUF_STYLE_KEY: style_description(style)}))
+    return ["--metadata", str(metadata.absolute())]
+
+
+def _prediction_options(directory: Path, config: Any) -> list[str]:
+    """For some architectures, the converter declares layers for multi-token prediction that the weights lack."""
+    from halo_forge.models.transformers.adapters import tensor_shapes
+    from halo_forge.models.transformers.save import PREDICTION_LAYERS
+
+    text = config.get_text_config()
+    if not (text.model_type.startswith(_ALWAYS_PREDICT) or any(hasattr(text, key) for key in PREDICTION_LAYERS)):
+        return []
+    last = text.num_hidden_layers
+    names = tensor_shapes(weight_files(directory))
+    has_them = any("mtp." in name or f"model.layers.{last}." in name for name in names)  # GLM appends them as layers
+    return [] if has_them else [NO_PREDICTION_LAYERS]
+
+
+def _check_loads(file: Path, model: Path) -> None:
+    try:
+        LoadedModel(file, _CONTEXT, 1).close()
+    except ModelError as error:
+        reason = str(error).replace(str(file), f"the file that {CONVERTER} made of {model}")
+        raise ModelError(f"{reason}; if that converter is of another version, {clone_advice()}") from error
 
 
 def _check_output_layer(directory: Path, file: Path, model: Path) -> None:
@@ -85,13 +138,10 @@ def _check_room(folder: Path, needed: float) -> None:
 
 def _merged(weights: Checkpoint, dtype: str, directory: Path) -> Path:
     """Save the model in `directory` as plain safetensors, with its adapters merged in float32."""
-    from halo_forge.models.transformers.load import load, read_prompt_tokenizer, read_tokenizer, tokenizer_place
+    from halo_forge.models.transformers.load import load, read_prompt_tokenizer
+    from halo_forge.models.transformers.save import save_model
 
-    load(weights, "cpu", dtype).save_pretrained(directory)
-    read_tokenizer(weights).save_pretrained(directory)
+    save_model(load(weights, "cpu", dtype), weights, directory)
     if weights.adapters:  # merged weights no longer show that they are fine-tuned
         record_style(directory, read_prompt_tokenizer(weights, SamplingSettings(), weights.top).style)
-    for place in (weights.base, tokenizer_place(weights)):  # transformers does not save it, and the converter needs it
-        if (sentencepiece := place / "tokenizer.model").is_file():
-            (directory / sentencepiece.name).write_bytes(sentencepiece.read_bytes())
     return directory

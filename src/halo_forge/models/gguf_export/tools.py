@@ -11,16 +11,26 @@ import tempfile
 import threading
 from collections.abc import Sequence
 from dataclasses import dataclass
+from importlib.metadata import version
 from pathlib import Path
 
 from halo_forge._util.child import Child
 from halo_forge.errors import Cancelled, ModelError, did_you_mean, last_line, pip_install
 
 QUANTIZER, CONVERTER = "llama-quantize", "convert_hf_to_gguf.py"
+NO_PREDICTION_LAYERS = "--no-mtp"
 _POLL_S = 0.2
 _TYPE = re.compile(r"^\s*\d+\s+or\s+(\w+)\s*:", re.MULTILINE)
 _MISSING_MODULE = re.compile(r"No module named '(\w+)")
 _CAUSE = re.compile(rb"^.*(?:failed to quantize:|ERROR|Error:).*", re.MULTILINE)
+_REFUSES_OPTION = re.compile(rb"not supported for|unrecognized arguments")
+
+
+def clone_advice() -> str:
+    """How to get the converter of halo-forge's own llama.cpp. A newer one may write files that this cannot load."""
+    build = version("xllamacpp").split(".")[2]  # its versions are YEAR.MONTH.BUILD
+    clone = f"git clone --depth 1 --branch b{build} https://github.com/ggml-org/llama.cpp"
+    return f"run: {clone}, and add --llama-cpp llama.cpp"
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,17 +62,21 @@ class LlamaCppTools:
                 )
             raise ModelError(f"{QUANTIZER} failed: {_cause(log, status)}")
 
-    def convert(self, directory: Path, target: Path, file_type: str, why: str) -> None:
-        """Convert a directory of weights with llama.cpp's converter. `why` says why halo-forge's writer cannot."""
-        converter = self._find(CONVERTER, os.R_OK)
-        if converter is None:
-            raise ModelError(
-                f"{why}, so it needs llama.cpp's {CONVERTER}; run: git clone --depth 1 "
-                "https://github.com/ggml-org/llama.cpp, and add --llama-cpp llama.cpp"
-            )
+    def converter(self, why: str) -> str:
+        """The path of llama.cpp's converter. `why` says why halo-forge's writer will not do."""
+        found = self._find(CONVERTER, os.R_OK)
+        if found is None:
+            raise ModelError(f"{why}, so it needs llama.cpp's {CONVERTER}; {clone_advice()}")
+        return found
+
+    def convert(self, directory: Path, target: Path, file_type: str, why: str, options: Sequence[str] = ()) -> None:
+        """Convert a directory of weights with llama.cpp's converter, which also gets `options`."""
         files = [os.path.abspath(directory), "--outfile", os.path.abspath(target)]
-        status, log = self._run([sys.executable, converter, *files, "--outtype", file_type])
-        if status:
+        status, log = self._run([sys.executable, self.converter(why), *files, "--outtype", file_type, *options])
+        if status and NO_PREDICTION_LAYERS in options and _REFUSES_OPTION.search(log):
+            # Only some architectures take this option, and older converters do not know it.
+            self.convert(directory, target, file_type, why, [one for one in options if one != NO_PREDICTION_LAYERS])
+        elif status:
             cause = _cause(log, status)
             missing = _MISSING_MODULE.search(cause)
             advice = "a newer llama.cpp may know the model" if missing is None else f"run: {pip_install(missing[1])}"

@@ -27,7 +27,7 @@ from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, 
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter, Vocabulary, add_tokenizer
 from halo_forge.models.gpu_advice import require_training_packages
 from halo_forge.models.llamacpp import same_tokens
-from halo_forge.models.prompt_style import GGUF_STYLE_KEY, trained_style
+from halo_forge.models.prompt_style import GGUF_STYLE_KEY, style_description, trained_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 
 Array = np.ndarray[Any, Any]
@@ -159,7 +159,7 @@ def _add_settings(writer: Any, directory: Path, file_type: str, config: Any) -> 
     writer.add_type("model")
     writer.add_name(short_name(directory))
     if (style := trained_style(Checkpoint(directory))) is not None:
-        writer.add_string(GGUF_STYLE_KEY, style.value)
+        writer.add_string(GGUF_STYLE_KEY, style_description(style))
     writer.add_file_type(gguf.LlamaFileType[FILE_TYPES[file_type]])
     writer.add_quantization_version(gguf.GGML_QUANT_VERSION)
     writer.add_vocab_size(config.vocab_size)

@@ -1,8 +1,8 @@
 """Finds out how a server's model has to be prompted, from what the server shows of it.
 
 llama-server shows its chat template, and on this machine also its file, so it gets the prompts of engine ``llamacpp``.
-Ollama shows its template, and vLLM whether it has one. Any other model counts as a chat model until its server says
-that it has no chat template.
+Ollama shows its template and the file's metadata, and vLLM whether it has a template. Any other model counts as a chat
+model until its server says that it has no chat template.
 """
 
 from __future__ import annotations
@@ -19,7 +19,14 @@ from halo_forge.models.gguf import read_header
 from halo_forge.models.openai.failures import RequestRejected
 from halo_forge.models.openai.http import ServerClient
 from halo_forge.models.openai.kinds import LLAMACPP, OLLAMA, VLLM, ServedModel
-from halo_forge.models.prompt_style import WITH_TEMPLATE, WITHOUT_TEMPLATE, PromptChoice, choose, gguf_evidence
+from halo_forge.models.prompt_style import (
+    WITH_TEMPLATE,
+    WITHOUT_TEMPLATE,
+    PromptChoice,
+    choose,
+    described_choice,
+    gguf_evidence,
+)
 from halo_forge.types import JSONObject, PromptStyle
 
 _log = logging.getLogger(__name__)
@@ -115,7 +122,9 @@ async def _of_ollama(client: ServerClient, model: ServedModel, settings: Samplin
         or any(name in capabilities for name in _OF_CHAT_MODELS)
     )
     bare = PromptChoice(PromptStyle.COMPLETION, "Ollama has no chat template for it")
-    choice = choose(settings, WITH_TEMPLATE, lambda: WITH_TEMPLATE if chats else bare)
+    metadata = shown.get("model_info")
+    trained = described_choice(metadata) if isinstance(metadata, dict) else None
+    choice = choose(settings, WITH_TEMPLATE, lambda: (trained or WITH_TEMPLATE) if chats else bare)
     # Ollama lets every model think that can, whatever the model's own template does by default.
     by_default = True if "thinking" in capabilities and settings.reasoning_effort is None else None
     thinking = by_default if settings.thinking is None else settings.thinking

@@ -43,11 +43,12 @@ def tensor_shapes(files: Iterable[Path]) -> dict[str, tuple[int, ...]]:
 
 def adapted_layers(adapter: Path) -> set[str]:
     """The names of the layers for text that a LoRA adapter changes, as its tensors give them."""
-    lora = (name.removeprefix(_PREFIX) for name in _adapter_shapes(adapter) if ".lora_" in name)
+    lora = (name.removeprefix(_PREFIX) for name in adapter_shapes(adapter) if ".lora_" in name)
     return {_LORA_PART.sub("", name) for name in lora if not _NOT_FOR_TEXT.search(name)}
 
 
-def _adapter_shapes(adapter: Path) -> dict[str, tuple[int, ...]]:
+def adapter_shapes(adapter: Path) -> dict[str, tuple[int, ...]]:
+    """The shape of each of an adapter's tensors."""
     files = (adapter / f"adapter_model.{extension}" for extension in ("safetensors", "bin"))
     return tensor_shapes([file for file in files if file.is_file()][:1])
 
@@ -60,7 +61,7 @@ def with_adapter(model: Any, adapter: Path) -> Any:
     """
     import peft
 
-    shapes = _adapter_shapes(adapter)
+    shapes = adapter_shapes(adapter)
     _add_tokens(model, shapes)
     renaming = _renaming(adapted_layers(adapter), dict(model.named_modules()))
     config = peft.PeftConfig.from_pretrained(adapter, local_files_only=True)

@@ -19,6 +19,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
+import tokenizers
 import torch
 import transformers
 from transformers.quantizers import AutoQuantizationConfig
@@ -33,6 +34,7 @@ from halo_forge.models.transformers import adapters
 
 _DEFAULT_CONTEXT = 4096  # if the configuration does not give one
 _BITSANDBYTES = "bitsandbytes"
+_TOKENIZER = "tokenizer.json"
 _TEKKEN = "tekken.json"  # Mistral's own tokenizer
 _MEMORY_SHARE = 0.5  # of the memory of a machine without a GPU, for weights in full precision
 
@@ -74,6 +76,11 @@ def read_tokenizer(weights: Checkpoint) -> Any:
     if not tokenizer.chat_template and os.path.isfile(directory / _TEKKEN) and find_spec("mistral_common") is None:
         # transformers would load another tokenizer file, and the model would be mistaken for a base model
         raise ModelError(f"{directory} has Mistral's own tokenizer; run: {pip_install('mistral-common')}")
+    if type(tokenizer) is transformers.GPT2Tokenizer and os.path.isfile(directory / _TOKENIZER):
+        # This class splits every text like GPT-2, whatever the file says. SmolLM2 was trained on single digits.
+        with _errors_about(directory):
+            published = tokenizers.Tokenizer.from_file(str(directory / _TOKENIZER))
+        tokenizer.backend_tokenizer.pre_tokenizer = published.pre_tokenizer
     return tokenizer
 
 

@@ -99,6 +99,8 @@ class VllmEngine:
             "dtype": dtype,
             **_device_arguments(device, longest, given),
             **_adapter_arguments(weights, config),
+            # vLLM would need the processor's files, and would hold memory for images that never come.
+            **({} if getattr(config, "vision_config", None) is None else {"language_model_only": True}),
             **given,
         }
         self._adapter = str(weights.top) if weights.adapters else None

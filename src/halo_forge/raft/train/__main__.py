@@ -2,8 +2,8 @@
 
 Training has its own process, so that all its memory is released and a driver crash does not affect the run. On several
 GPUs, ``accelerate launch -m`` starts several processes. Standard output carries JSON lines: ``{"step": …}`` for each
-optimiser step, ``{"stage": …}`` when a long stage starts, ``{"note": …}`` for the user, and ``{"done": …}`` or
-``{"failed": …}`` at the end. Everything else goes to standard error.
+optimiser step, ``{"stage": …}`` when a long stage starts, ``{"note": …}`` for the user, and ``{"done": …}``,
+``{"failed": …}`` or ``{"out_of_memory": …}`` at the end. Everything else goes to standard error.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ import sys
 import warnings
 from pathlib import Path
 
-from halo_forge.errors import HaloForgeError, first_line
+from halo_forge.errors import HaloForgeError, TrainingError, first_line
 from halo_forge.models import triton
 from halo_forge.models.base import gc_paused
-from halo_forge.raft.training import Job, check_figures, check_losses, prepare_environment
+from halo_forge.raft.training import Diverged, Job, check_figures, check_losses, prepare_environment
 
 prepare_environment(os.environ)
 
@@ -39,15 +39,14 @@ def main(path: str) -> int:
     transformers.logging.set_verbosity_error()
     datasets.disable_progress_bars()
     torch.set_float32_matmul_precision("highest")  # a library may have lowered it
+    job = Job.read(Path(path))
     try:
-        _train(Job.read(Path(path)), report_progress)
+        _train(job, report_progress)
     except HaloForgeError as error:
         report_progress(failed=str(error))
         return 1
     except torch.OutOfMemoryError:
-        report_progress(
-            failed="training failed: the GPU's memory is too small; lower --micro-batch, or train a smaller model"
-        )
+        report_progress(out_of_memory=True)
         raise
     except Exception as error:  # may come from any of four libraries
         advice = triton.advice() if torch.cuda.is_available() else None
@@ -60,12 +59,19 @@ def main(path: str) -> int:
 
 def _train(job: Job, report_progress: ReportProgress) -> None:
     trainer = LoraTrainer(job, report_progress)
-    trainer.train()
-    if job.trial or not _is_first():
-        return
-    check_losses(trainer.steps, trainer.pass_steps)  # before merging, which takes a while
+    try:
+        trainer.train()
+        if not _is_first():
+            return
+        check_losses(trainer.steps, trainer.pass_steps)  # before merging, which takes a while
+    except Diverged as error:
+        if job.trial:  # its only step came before any change of the weights
+            raise TrainingError(f"{error.what}, although no weight has changed yet") from error
+        raise TrainingError(f"{error}, which was {trainer.learning_rate:.2g}") from error
     figures = trainer.compare_and_save()
     check_figures(figures)
+    if job.trial:
+        trainer.load_saved()
     job.write_figures(figures)
 
 
@@ -80,7 +86,8 @@ def _open_messages() -> ReportProgress:
     os.dup2(2, 1)
 
     def report_progress(**message: object) -> None:
-        if _is_first() or "failed" in message:  # the launcher kills the others when one process fails
+        has_failed = "failed" in message or "out_of_memory" in message
+        if _is_first() or has_failed:  # the launcher kills the others when one process fails
             print(json.dumps(message), file=out, flush=True)
 
     return report_progress

@@ -16,18 +16,17 @@ import random
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import fields, replace
-from pathlib import Path
 from typing import Any
 
 import datasets
 import peft
-import psutil
 import torch
 import transformers
 import trl
 from transformers.trainer_pt_utils import get_length_grouped_indices
 
 from halo_forge.errors import TrainingError
+from halo_forge.hosts import room
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import resolve
 from halo_forge.models.gpu_advice import torch_on_cpu
@@ -45,9 +44,14 @@ from halo_forge.models.transformers.load import (
     read_tokenizer,
     stored_dtype,
 )
+from halo_forge.models.transformers.save import save_model
 from halo_forge.raft.checkpoints import Checkpoint, Checkpoints, interval
+from halo_forge.raft.enums import Layers
 from halo_forge.raft.examples import read_examples
-from halo_forge.raft.train.checks import against_base, against_merged, change, same_output
+from halo_forge.raft.train import checks
+from halo_forge.raft.train.activations import needs_checkpointing
+from halo_forge.raft.train.end_token import end_replacements
+from halo_forge.raft.train.layers import with_new_adapter
 from halo_forge.raft.training import (
     ADAPTER,
     FINAL_MODEL,
@@ -59,7 +63,7 @@ from halo_forge.raft.training import (
     default_learning_rate,
 )
 
-_CHECKED_PROMPTS = 4  # number of prompts for the checks
+_TRIAL_RATE = 1e-2  # so that a single step moves the weights enough to show a wrong merge
 _MERGING_MEMORY = 1.25  # memory needed for merging, as a multiple of the weights
 _SEEDS = 2**32  # number of seeds that numpy accepts
 
@@ -92,45 +96,66 @@ class LoraTrainer:
         self.settings = replace(job.settings, seed=job.settings.seed % _SEEDS)
         transformers.set_seed(self.settings.seed)
         base = load(self.weights, self.device, "bfloat16" if self._in_bf16() else "float32")
-        lora = peft.LoraConfig(
-            r=self.settings.rank,
-            lora_alpha=self.settings.alpha,
-            lora_dropout=0.0,
-            target_modules="all-linear",
-            bias="none",
-            task_type="CAUSAL_LM",
-        )
-        self.model = peft.get_peft_model(base, lora)  # the adapter is float32, whatever the base is
+        self._prompts = PromptTokenizer(self.tokenizer, read_ends(self.weights), SamplingSettings(), str(job.base))
+        self._ends = self._end_replacements(base)
+        adapted = with_new_adapter(base, self.settings)
+        self.model, self._layers, self._frozen = adapted.model, adapted.layers, adapted.frozen
+        if job.trial and adapted.note is not None:
+            report_progress(note=adapted.note)
         self.model.peft_config["default"].base_model_name_or_path = os.path.abspath(job.base)
         self._checkpoints = Checkpoints(job)
-        self._resumed = self._checkpoints.latest()
+        self._resumed = self._fitting_checkpoint()
+        self._recomputes: bool | None = None
         if int(os.environ.get("RANK", "0")) == 0:  # a stale one would look complete while TRL overwrites it
             self._checkpoints.remove_all_but(self._resumed)
         self.steps: list[Step] = [] if self._resumed is None else list(self._resumed.steps)
         self.pass_steps = self.settings.pass_steps(len(self.examples))
-        self._callback = _StepCallback(self.steps, report_progress, self._checkpoints, self._resumed)
+        report_step = (lambda **_: None) if job.trial else report_progress
+        self._callback = _StepCallback(self.steps, report_step, self._checkpoints, self._resumed)
+
+    def _end_replacements(self, base: Any) -> dict[int, int]:
+        learned = {label for example in self.examples for label in example.labels}
+        special = getattr(self.tokenizer, "added_tokens_decoder", None)  # Mistral's own tokenizer has none
+        ends = end_replacements(base, self._prompts, special if isinstance(special, dict) else (), learned)
+        if self.job.trial:
+            for untrained, known in (map(self._prompts.token_text, pair) for pair in ends.items()):
+                why = f"the model's {untrained} is untrained, and an adapter cannot learn it"
+                self._report_progress(note=f"note: {why}; it learns to end its answers with {known}")
+        return ends
+
+    def _fitting_checkpoint(self) -> Checkpoint | None:
+        """The latest checkpoint, unless an earlier release wrote it with adapters on other layers."""
+        latest = self._checkpoints.latest()
+        if latest is None:
+            return None
+        ours = {name: tuple(one.shape) for name, one in peft.get_peft_model_state_dict(self.model).items()}
+        return latest if adapters.adapter_shapes(latest.directory) == ours else None
 
     def train(self) -> None:
         """Run the training steps that no checkpoint has."""
         settings = self.settings
-        steps = 1 if self.job.trial else settings.planned_steps(len(self.examples))
+        steps = 1 if self.job.trial else settings.planned_steps(len(self.examples), self.job.processes)
+        if not self.job.trial and (note := settings.length_note(len(self.examples))) is not None:
+            self._report_progress(note=note)
         resumed = None if self._resumed is None else str(self._resumed.directory)
         if resumed is not None:
             self._report_progress(note=f"resuming from the checkpoint of step {len(self.steps)} of {steps}")
         if len(self.steps) == steps:  # the library would make one step more
             peft.set_peft_model_state_dict(self.model, peft.load_peft_weights(resumed, device=self.device))
             return
-        data = datasets.Dataset.from_list([{"input_ids": e.input_ids, "labels": e.labels} for e in self.examples])
-        rate = settings.learning_rate
-        if rate is None:
-            rate = default_learning_rate(self.config.get_text_config().hidden_size)
-        ours = replace(settings, batch=max(1, settings.batch // int(os.environ.get("WORLD_SIZE", "1"))))
+        rows = [
+            {"input_ids": example.input_ids, "labels": [self._ends.get(label, label) for label in example.labels]}
+            for example in self.examples
+        ]
+        ours = self.job.settings_of_one_process
+        longest = max(len(example.input_ids) for example in self.examples)
+        self._recomputes = needs_checkpointing(self.model, ours.at_once, longest, self._free_memory())
         arguments = trl.SFTConfig(
             output_dir=str(self._checkpoints.folder),
             max_steps=steps,
             per_device_train_batch_size=ours.at_once,
             gradient_accumulation_steps=ours.batch // ours.at_once,
-            learning_rate=rate,
+            learning_rate=self.learning_rate,
             warmup_steps=settings.warmup,
             max_grad_norm=settings.clip,
             weight_decay=0.0,
@@ -150,17 +175,30 @@ class LoraTrainer:
             seed=settings.seed,
             data_seed=settings.seed,
             dataloader_pin_memory=self.device != "cpu",
-            **{_checkpointing_option(): self.device != "cpu"},
+            **{_checkpointing_option(): self._recomputes},
+            **_balancing_option(routers_learn=Layers.ROUTERS in self._layers),
         )
         trainer = _SFTTrainer(
             self.model,
             args=arguments,
-            train_dataset=data,
+            train_dataset=datasets.Dataset.from_list(rows),
             processing_class=self.tokenizer,
-            callbacks=[] if self.job.trial else [self._callback],
+            callbacks=[self._callback],
         )
         self._report_progress(stage=TRAINING_STAGE)
         trainer.train(resume_from_checkpoint=resumed)
+
+    @property
+    def learning_rate(self) -> float:
+        """The peak learning rate."""
+        if self.job.trial:
+            return _TRIAL_RATE
+        if self.settings.learning_rate is not None:
+            return self.settings.learning_rate
+        return default_learning_rate(self.config.get_text_config().hidden_size)
+
+    def _free_memory(self) -> int:
+        return room.free_memory() if self.device == "cpu" else free_memory(self.device)
 
     def _in_bf16(self) -> bool:
         if self.settings.bf16 is not None:
@@ -176,17 +214,22 @@ class LoraTrainer:
         For the figures, the trained model is compared with the base model and with the merged weights.
         """
         self._report_progress(stage="comparing with the base")
-        self._save(self.model, self.job.place / ADAPTER)
+        self.model.save_pretrained(self.job.place / ADAPTER)
+        self.tokenizer.save_pretrained(self.job.place / ADAPTER)
         model = self._reloaded()
-        prompts = [list(prompt) for prompt in sorted({e.prompt for e in self.examples if e.prompt})[:_CHECKED_PROMPTS]]
-        moved, relative = change(model)
-        kl, ours = against_base(model, prompts)
+        checked = checks.checked_examples(self.examples)
+        moved, relative = checks.change(model)
+        trained = checks.log_probs(model, checked)
+        kl = checks.kl_to_base(model, checked, trained)
+
         self._report_progress(stage="merging")
-        is_exact = model.dtype == torch.float32
-        merged = adapters.merged(model, same_output)
-        same, gap = against_merged(merged, prompts, ours)
-        _, rounding = against_merged(cast(merged, stored_dtype(self.config)), prompts, ours)
-        self._save(merged, self.job.place / FINAL_MODEL)
+        dtype, stored = model.dtype, stored_dtype(self.config)
+        merged = adapters.merged(model, checks.same_output)
+        same, gap = checks.agreement(trained, checks.log_probs(merged, checked))
+        rounding = gap
+        if dtype != stored:  # only the weights are rounded: most CPUs are very slow at computing in 16 bits
+            _, rounding = checks.agreement(trained, checks.log_probs(cast(cast(merged, stored), dtype), checked))
+        save_model(cast(merged, stored), self.weights, self.job.place / FINAL_MODEL, self._prompts.eos_token_ids)
         return TrainFigures(
             examples=len(self.examples),
             steps=tuple(self.steps),
@@ -196,8 +239,8 @@ class LoraTrainer:
             relative_change=relative,
             kl_to_base=kl,
             same_greedy=same,
-            prompts_checked=len(prompts),
-            logit_gap=gap if is_exact else None,
+            prompts_checked=len(checked),
+            logit_gap=gap if dtype == torch.float32 else None,
             rounding_gap=rounding,
             tokens=self._callback.tokens,
             seconds=self._callback.seconds,
@@ -209,6 +252,10 @@ class LoraTrainer:
                 "trl": trl.__version__,
                 "peft": peft.__version__,
             },
+            layers=self._layers,
+            frozen=self._frozen,
+            end_token=next(map(self._prompts.token_text, self._ends.values()), None),
+            checkpointing=self._recomputes,
         )
 
     def _reloaded(self) -> Any:
@@ -218,27 +265,29 @@ class LoraTrainer:
         gc.collect()  # the trainer's reference cycles keep the model and the optimiser state alive
         if self.device != "cpu":
             torch.cuda.empty_cache()
-        room = psutil.virtual_memory().available if self.device == "cpu" else free_memory(self.device)
-        stored = str(stored_dtype(self.config)).removeprefix("torch.")
-        if size > room and stored == "float32":  # only the machine's own memory may have room for that
+        free = self._free_memory()
+        stored = _name_of(stored_dtype(self.config))
+        if size > free and stored == "float32":  # only the machine's own memory may have room for that
             base = load(self.weights, "cpu", stored)
         else:
-            base = load(self.weights, self.device, "float32" if size <= room else stored)
+            base = load(self.weights, self.device, "float32" if size <= free else stored)
         return adapters.with_adapter(base, self.job.place / ADAPTER)
 
-    def _save(self, model: Any, directory: Path) -> None:
-        """Save weights with everything that is needed to chat with the model."""
-        model.save_pretrained(directory)
-        self.tokenizer.save_pretrained(directory)
-        if directory.name == FINAL_MODEL:
-            if os.path.isfile(self.weights.base / "generation_config.json"):
-                config = transformers.GenerationConfig.from_pretrained(self.weights.base, local_files_only=True)
-            else:
-                config = transformers.GenerationConfig.from_model_config(read_config(self.weights))
-            config.eos_token_id = sorted(
-                PromptTokenizer(self.tokenizer, read_ends(self.weights), SamplingSettings(), "").eos_token_ids
-            )
-            config.save_pretrained(directory)
+    def load_saved(self) -> None:
+        """Raise `ModelError` if the merged weights cannot be loaded as they were saved."""
+        gc.collect()
+        load(resolve(self.job.place / FINAL_MODEL, fetch), self.device, _name_of(stored_dtype(self.config)))
+
+
+def _name_of(dtype: Any) -> str:
+    return str(dtype).removeprefix("torch.")
+
+
+def _balancing_option(*, routers_learn: bool) -> dict[str, float]:
+    """TRL adds a loss that spreads the tokens evenly over the experts. With frozen routers, it would only distort."""
+    name = "router_aux_loss_coef"
+    is_known = any(field.name == name for field in fields(trl.SFTConfig))
+    return {name: 0.0} if is_known and not routers_learn else {}
 
 
 def _checkpointing_option() -> str:

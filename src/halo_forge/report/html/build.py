@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from operator import itemgetter
 from typing import Any
 
 from halo_forge.comparison import Leaderboard
@@ -35,10 +36,12 @@ from halo_forge.report.terminal import format_interval, format_percent
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.result import Result, RunState
 from halo_forge.results.beside import ResultEvidence
+from halo_forge.results.stages import stage_numbers
 from halo_forge.results.tries import first_try, solved_in_any_try
 from halo_forge.types import Caveat, Estimate, Outcome
 
 _LONGEST_SETTING = 160
+_FEWEST_STAGES = 3  # for a curve
 _MOST_IN_TABLE = 12  # maximum number of k values in the table of a curve
 _HASH = re.compile(r"(?:^| )[0-9a-f]{16}$")  # of the prompts or the problems
 _NOT_SET = ("", "null", "[]", "{}")
@@ -130,7 +133,7 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         remarks=comparison.remarks,
         notes=[*(f"{name}: {gap}" if several else gap for name, gap in gaps), *cuts],
         models=names,
-        sections=(),
+        sections=list(_stages(comparison)),
         after_samples=[section for section in after_samples if section is not None],
         settings=list(setting_rows([dict(flat_settings(row.result.run)) for row in rows])),
     )
@@ -272,6 +275,22 @@ def _tries(rows: Sequence[Row]) -> Section | None:
             verdicts.append(f"{row.result.name}: {lines}" if named else lines)
     note = " ".join(["A sample that failed got feedback and answered again.", *verdicts])
     return Section("tries", "Tries", note=note, table=table, open_table=True) if table else None
+
+
+def _stages(comparison: Comparison) -> Iterator[Section]:
+    """The score after each stage of a training, as one curve."""
+    numbers = stage_numbers([row.result for row in comparison.rows])
+    numbered = [(number, row) for number, row in zip(numbers, comparison.rows, strict=True) if number is not None]
+    rows = [row for _, row in sorted(numbered, key=itemgetter(0))]
+    if len(rows) < _FEWEST_STAGES:
+        return
+    scores = [(row.result.name, row.pass_at_k[comparison.k]) for row in rows]
+    if chart := charts.stages_chart(comparison.measure(), scores):
+        note = (
+            "In the order of training. The 95% intervals are those of each score alone; the paired differences "
+            "in the table are more precise."
+        )
+        yield Section("stages", "Stages of training", [chart], note)
 
 
 def _curves(comparison: Comparison) -> Section | None:

@@ -27,6 +27,7 @@ _LEFT, _RIGHT, _TOP, _BOTTOM = 46, 14, 24, 40
 _COLOURS = 8
 _MANY = 4  # with more results, the bands hide each other
 _LONGEST_LABEL = 44
+_MOST_STAGE_LABELS, _AXIS_CHARACTERS = 7, 64
 _BAR_ROW, _BAR = 46, 20
 _TICKS_OF_K = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000)
 
@@ -169,6 +170,24 @@ def rates_chart(title: str, groups: Sequence[tuple[str, Sequence[tuple[str, Esti
                 x = frame.x(i + (number + 1) / (len(rates) + 1))
                 body += _with_interval(x, frame, e, f"{group}, {name}", f"r{number}")
     return _picture(title, body, _HEIGHT)
+
+
+def stages_chart(title: str, scores: Sequence[tuple[str, Estimate]]) -> Markup:
+    """One line through the scores of the named stages, with their intervals; empty if none is known."""
+    known = [(place + 0.5, name, e) for place, (name, e) in enumerate(scores) if e.value is not None]
+    if not known:
+        return Markup("")
+    frame = _Frame(0.0, len(scores), _round_up(max(max(e.value or 0.0, e.high or 0.0) for *_, e in known), most=1.0))
+    # With many stages, only every second or third one gets a label. The end of a name tells stages apart.
+    every = math.ceil(len(scores) / _MOST_STAGE_LABELS)
+    room = _AXIS_CHARACTERS * every // len(scores)
+    ticks = [(x, name if len(name) <= room else f"…{name[1 - room :]}") for x, name, _ in known[::every]]
+    body = [_text(0, 12, title, "heading"), *_y_axis(frame, as_percent=True), *_x_ticks(frame, ticks, "stage")]
+    path = points((frame.x(x), frame.y(e.value or 0.0)) for x, _, e in known)
+    body.append(element("polyline", points=path, class_="curve r0"))
+    for x, name, e in known:
+        body += _with_interval(frame.x(x), frame, e, name, "r0")
+    return _picture(f"{title} after each stage of training", body, _HEIGHT)
 
 
 def trade_off_chart(trade_off: TradeOff, names: Sequence[str], score: str) -> Markup:

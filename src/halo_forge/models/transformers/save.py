@@ -1,0 +1,51 @@
+"""Saves a model with merged weights as a directory that transformers, vLLM and llama.cpp's converter can read."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Collection
+from pathlib import Path
+from typing import Any
+
+import transformers
+
+from halo_forge.models.directories import Checkpoint
+from halo_forge.models.transformers.load import read_tokenizer, tokenizer_place
+
+# These keys of a configuration count the layers for multi-token prediction, which transformers does not load.
+PREDICTION_LAYERS = ("mtp_num_hidden_layers", "num_nextn_predict_layers")
+_GENERATION = "generation_config.json"
+_SENTENCEPIECE = "tokenizer.model"  # llama.cpp's converter needs it
+_PROCESSOR = ("processor_config.json", "preprocessor_config.json", "video_preprocessor_config.json")
+
+
+def save_model(model: Any, source: Checkpoint, directory: Path, ends: Collection[int] = ()) -> None:
+    """Save a model, with the tokenizer and the other files of the `source` that it was loaded from.
+
+    Args:
+        ends: the tokens that end its answers, if they are to replace those that `source` names.
+    """
+    text_config = model.config.get_text_config()
+    for key in PREDICTION_LAYERS:
+        if getattr(text_config, key, None):
+            setattr(text_config, key, 0)
+
+    # transformers loads some published generation settings that it refuses to save, so they are copied as JSON.
+    generation = _generation_settings(model, source.base) | ({"eos_token_id": sorted(ends)} if ends else {})
+    model.generation_config = transformers.GenerationConfig()
+    model.save_pretrained(directory)
+    (directory / _GENERATION).write_text(json.dumps(generation, indent=2) + "\n")
+
+    read_tokenizer(source).save_pretrained(directory)
+    takes_images = getattr(model.config, "vision_config", None) is not None
+    for name in (_SENTENCEPIECE, *(_PROCESSOR if takes_images else ())):
+        for place in (source.base, tokenizer_place(source)):
+            if (place / name).is_file():
+                shutil.copyfile(place / name, directory / name)
+
+
+def _generation_settings(model: Any, base: Path) -> dict[str, Any]:
+    if (base / _GENERATION).is_file():
+        return dict(json.loads((base / _GENERATION).read_bytes()))
+    return dict(model.generation_config.to_diff_dict())

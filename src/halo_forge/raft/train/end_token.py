@@ -1,0 +1,52 @@
+"""Makes sure that a model is trained to end its answers with a token that it can learn.
+
+A base model has never seen its chat template's end-of-turn token. That token's row in the output layer is nearly equal
+to those of all other unused tokens, and LoRA does not change this layer. So the model could only learn to write any one
+of them, and would rarely stop. It learns another of its end tokens instead, usually the one that ends a document.
+
+Only labels are replaced. In the earlier turns of a conversation, the model still reads the template's token.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from typing import Any
+
+from halo_forge.errors import TrainingError
+from halo_forge.models.prompt_style import UNTRAINED_WITHIN
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
+
+_INSEPARABLE_WITHIN = 0.02  # as `UNTRAINED_WITHIN`, but certain enough to refuse a training
+
+
+def end_replacements(
+    model: Any, tokenizer: PromptTokenizer, special: Iterable[int], learned: Collection[int]
+) -> dict[int, int]:
+    """For each end token among `learned` that the model cannot learn, the one to learn in its place.
+
+    Args:
+        special: the ids of the tokenizer's special tokens.
+
+    Raises:
+        TrainingError: the model has no end token that it can learn.
+    """
+    rows = model.get_output_embeddings().weight.detach()
+    ends = {token for token in tokenizer.eos_token_ids if token < len(rows)}
+    others = rows[sorted(token for token in set(special) - ends if token < len(rows))].float()
+
+    def has_twin(token: int, within: float) -> bool:
+        row = rows[token].float()
+        return bool(((others - row).norm(dim=1) <= within * row.norm()).any())
+
+    untrained = {token for token in ends if has_twin(token, UNTRAINED_WITHIN)}
+    needed = sorted(untrained.intersection(learned))
+    if known := ends - untrained:
+        return dict.fromkeys(needed, min(known))
+    for token in needed:
+        if has_twin(token, _INSEPARABLE_WITHIN):
+            raise TrainingError(
+                f"the model's end token {tokenizer.token_text(token)} is untrained: it has the same weights as unused "
+                "tokens, so the trained model would not stop; add the token that ends its documents to eos_token_id in "
+                "its generation_config.json, or train a chat model"
+            )
+    return {}

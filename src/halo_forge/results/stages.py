@@ -1,0 +1,62 @@
+"""Recognises results of the stages of one training, such as a base model, its SFT model and the RAFT cycles after it.
+
+A model that halo-forge has trained lists the ids of all its stages, and its results repeat that list. Models of version
+1.0 have no such list, and are recognised by the names that the training commands give their directories.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from halo_forge.result import Result
+
+_ID_LENGTH = 16
+_TRAINED = re.compile(r"(?:(?:^|[/:])sft|^(?P<run>.*)cycle_(?P<cycle>\d+)(?:_final)?)(?:/final_model|/adapter)?/?$")
+
+
+def stage_id(sha256: str) -> str:
+    """The id of the stage whose weights have this hash."""
+    return sha256[:_ID_LENGTH]
+
+
+def stage_numbers(results: Sequence[Result]) -> list[int | None]:
+    """Each result's place in the order of training; ``None`` if it is no stage.
+
+    Only the longest training counts, and only if at least two of its stages are among the results.
+    """
+    for numbers in (_by_record(results), _by_directory(results)):
+        if len(set(numbers) - {None}) > 1:
+            return numbers
+    return [None] * len(results)
+
+
+def in_training_order(results: Sequence[Result]) -> list[Result]:
+    """The results with the stages sorted among their own places. All other results stay where they are."""
+    numbers = stage_numbers(results)
+    stages = iter(sorted((number, place) for place, number in enumerate(numbers) if number is not None))
+    return [
+        result if number is None else results[next(stages)[1]] for result, number in zip(results, numbers, strict=True)
+    ]
+
+
+def _by_record(results: Sequence[Result]) -> list[int | None]:
+    histories = [_history(result) for result in results]
+    longest = max(histories, key=len, default=[])
+    return [longest.index(own[-1]) if own and own[-1] in longest else None for own in histories]
+
+
+def _history(result: Result) -> list[str]:
+    stages, weights = result.setting("model", "stages"), result.setting("model", "sha256")
+    if isinstance(stages, list):
+        return list(map(str, stages))
+    return [stage_id(weights)] if isinstance(weights, str) else []
+
+
+def _by_directory(results: Sequence[Result]) -> list[int | None]:
+    if any(result.setting("model", "stages") for result in results):  # names must not contradict a record
+        return []
+    found = [_TRAINED.search(str(result.setting("model", "source"))) for result in results]
+    if len({match["run"] for match in found if match is not None and match["cycle"]}) > 1:
+        return []
+    return [None if match is None else int(match["cycle"] or 0) for match in found]

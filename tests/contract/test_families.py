@@ -1,0 +1,168 @@
+"""Each row of docs/reference/architectures.md is true: a tiny model of the family goes the whole way."""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+pytest.importorskip("trl", reason="training is not installed (trl)")
+
+import peft
+import torch
+
+from halo_forge.errors import ModelError, TrainingError
+from halo_forge.models.base import GenerationRequest, SamplingSettings
+from halo_forge.models.directories import Checkpoint
+from halo_forge.models.gguf import read_header
+from halo_forge.models.gguf_export.compare import compare_prompts
+from halo_forge.models.gguf_export.convert import check_writer, write_gguf
+from halo_forge.models.gguf_export.tools import LlamaCppTools
+from halo_forge.models.prompt_style import described_choice, record_style
+from halo_forge.models.registry import EngineRequest, find_model, open_engine
+from halo_forge.raft.enums import Layers
+from halo_forge.raft.examples import from_teacher, load_tokenizer, write_examples
+from halo_forge.raft.train import lora_trainer
+from halo_forge.raft.training import ADAPTER, FINAL_MODEL, Job, TrainFigures, TrainSettings, check_figures
+from halo_forge.solvers.single import SingleTurn
+from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample
+from support.converter import llama_cpp_folder
+from support.families import FAMILIES, write_family
+
+pytestmark = pytest.mark.filterwarnings("ignore")  # four libraries warn of each other
+
+PAGE = Path(__file__).parents[2] / "docs/reference/architectures.md"
+IN_CI = ("Qwen3-Coder-Next", "Gemma 4 with experts")  # experts, recurrent layers, windows and images between them
+PROBLEM, ANSWER = Problem("p", "Print seven.", Language.PYTHON), "print(7)"
+GREEDY = SamplingSettings(temperature=0.0, max_tokens=24)
+BY_HEART = TrainSettings(batch=1, epochs=30, steps=0, learning_rate=1e-2, bf16=False)
+ONE_STEP = replace(BY_HEART, epochs=1)
+NEVER = threading.Event()
+
+
+@pytest.fixture(autouse=True, scope="module")
+def one_thread() -> Iterator[None]:
+    """Small sums: waiting for each other would take longer."""
+    before = torch.get_num_threads()
+    torch.set_num_threads(1)
+    yield
+    torch.set_num_threads(before)
+
+
+def table() -> dict[str, dict[str, str]]:
+    """The cells of each family, by the heading of their column."""
+    lines = [line for line in PAGE.read_text().splitlines() if line.startswith("| ")]
+    headings, *rows = ([cell.strip() for cell in line.strip("|").split("|")] for line in lines)
+    return {row[0]: dict(zip(headings, row, strict=True)) for row in rows}
+
+
+def answer_of(model: Path, engine: str) -> Sample:
+    with closing(open_engine(EngineRequest(find_model(str(model), engine), GREEDY, 400))) as opened:
+        (sample,) = SingleTurn(opened).generate([GenerationRequest(PROBLEM, 0, 1)], NEVER)
+    return sample
+
+
+def has_learned(sample: Sample) -> bool:
+    return sample.text.endswith(ANSWER) and sample.finish_reason is FinishReason.STOP
+
+
+def trained(base: Path, place: Path, settings: TrainSettings) -> TrainFigures:
+    example = from_teacher(load_tokenizer(base, GREEDY), PROBLEM, Sample("p", 0, ANSWER), 1)
+    write_examples(place / "examples.jsonl", [example])
+    trainer = lora_trainer.LoraTrainer(Job(base, place / "examples.jsonl", place, settings), lambda **_: None)
+    trainer.train()
+    return trainer.compare_and_save()
+
+
+def test_the_table_has_the_tested_families() -> None:
+    assert {name: row["`model_type`"] for name, row in table().items()} == {
+        name: f"`{family.model_type}`" for name, family in FAMILIES.items()
+    }
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(
+    "name", [name if name in IN_CI else pytest.param(name, marks=pytest.mark.nightly) for name in FAMILIES]
+)
+def test_a_family_goes_the_whole_way(name: str, model_directory: Path, tmp_path: Path) -> None:
+    row, base = table()[name], write_family(name, model_directory, tmp_path / "base")
+    runs = row["runs in `transformers`"] == "yes"
+    if runs:
+        assert not has_learned(answer_of(base, "transformers"))
+    else:
+        with pytest.raises(ModelError, match="engine transformers cannot run"):
+            answer_of(base, "transformers")
+
+    figures = trained(base, tmp_path, BY_HEART)
+    check_figures(figures)
+    assert (", ".join(figures.layers), ", ".join(figures.frozen)) == (row["layers that learn"], row["frozen layers"])
+    merged = tmp_path / FINAL_MODEL
+    assert (merged / "preprocessor_config.json").exists() == ("vision" in figures.frozen)
+    for model in (merged, tmp_path / ADAPTER) if runs else ():
+        assert has_learned(answer_of(model, "transformers"))
+
+    if row["GGUF writer"] == "converter":
+        with pytest.raises(ModelError, match=r"convert_hf_to_gguf.py; run: git clone --depth 1 --branch b\d+ "):
+            check_writer(Checkpoint(base), LlamaCppTools(None, NEVER))
+    folder = llama_cpp_folder() if row["GGUF writer"] == "converter" else None
+    file = tmp_path / "trained.gguf"
+    record_style(merged, PromptStyle.CHAT)
+    write_gguf(Checkpoint(merged), file, "F32", None, LlamaCppTools(folder, NEVER), lambda stage: None)
+    header = read_header(file)
+    assert header.layers - 1 == 4  # without a layer for multi-token prediction, which the weights lack
+    assert described_choice(header.values).style is PromptStyle.CHAT
+    assert compare_prompts(file, load_tokenizer(merged, GREEDY)).differences == ()
+    assert has_learned(answer_of(file, "llamacpp"))
+
+
+@pytest.fixture(scope="module")
+def mixture(model_directory: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A model with dense layers, shared experts and routed ones, whose tensors have the same names."""
+    return write_family("DeepSeek-V2", model_directory, tmp_path_factory.mktemp("mixture"))
+
+
+@pytest.mark.parametrize(
+    ("layers", "changed"),
+    [
+        ((Layers.MLP,), {"mlp", "shared_experts"}),
+        ((Layers.EXPERTS, Layers.ROUTERS), {"experts", "router"}),
+    ],
+)
+def test_only_the_chosen_layers_change(
+    mixture: Path, tmp_path: Path, layers: tuple[Layers, ...], changed: set[str]
+) -> None:
+    figures = trained(mixture, tmp_path, replace(ONE_STEP, layers=layers))
+    assert tuple(figures.layers) == layers
+    before, after = (
+        lora_trainer.load(Checkpoint(place), "cpu", "float32").state_dict()
+        for place in (mixture, tmp_path / FINAL_MODEL)
+    )
+    owners = {
+        name.removesuffix(".weight").split(".")[-2] if not name.endswith("gate.weight") else "router"
+        for name in before
+        if not torch.equal(before[name], after[name])
+    }
+    assert owners == changed
+
+
+def test_experts_share_the_rank(mixture: Path, tmp_path: Path) -> None:
+    trained(mixture, tmp_path, ONE_STEP)
+    config = json.loads((tmp_path / ADAPTER / "adapter_config.json").read_text())
+    assert (set(config["rank_pattern"].values()), set(config["alpha_pattern"].values())) == ({8}, {16})
+    shapes = lora_trainer.adapters.adapter_shapes(tmp_path / ADAPTER)
+    assert shapes["base_model.model.model.layers.1.mlp.experts.lora_A.weight"][0] == 8 * 8  # of eight experts
+
+
+def test_a_wrong_merge_of_experts_is_refused_by_the_check_of_each_layer(
+    mixture: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    wrapper = peft.tuners.lora.ParamWrapper
+    delta = wrapper.get_delta_weight
+    monkeypatch.setattr(wrapper, "get_delta_weight", lambda *given: delta(*given).roll(1, 0))  # to the next expert
+    with pytest.raises(TrainingError, match="a layer's output differs"):
+        trained(mixture, tmp_path, ONE_STEP)
