@@ -21,7 +21,10 @@ import pytest
 from halo_forge.errors import TrainingError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.raft import completion
 from halo_forge.raft.checkpoints import Checkpoints
+from halo_forge.raft.conversations import plain_example
+from halo_forge.raft.enums import Layers
 from halo_forge.raft.examples import (
     IGNORED,
     Example,
@@ -51,9 +54,10 @@ pytest.importorskip("trl", reason="training is not installed (trl)")
 pytest.importorskip("gguf", reason="the model cannot be unpacked for training (gguf)")
 
 import peft
+import tokenizers
 import torch
 import transformers
-from safetensors.torch import load_file
+from safetensors.torch import load_file, save_file
 
 from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.raft.train import lora_trainer as train
@@ -64,6 +68,7 @@ pytestmark = pytest.mark.filterwarnings("ignore")  # four libraries warn of each
 END = 2  # of an answer and of a padded row, of the small models and of the real one
 EXAMPLES = [Example(tuple(range(50, 70 + 3 * i)), (100 + i, 200, 300 + i, END), f"p/{i}", 1, i) for i in range(3)]
 SETTINGS = TrainSettings(batch=1, micro_batch=1, bf16=False)
+ONE_PASS = replace(SETTINGS, epochs=1, steps=0)
 ASK = Problem("p", "Say hello.", Language.PYTHON)
 FEW_LAYERS = 2  # a layer costs as much time as any, however narrow it is
 
@@ -436,7 +441,104 @@ def test_training_goes_on_from_a_trained_model(finished: Job) -> None:
     assert written(second.place / FINAL_MODEL) == written(second.place / ADAPTER)
 
 
+def edit(file: Path, **changes: Any) -> None:
+    file.write_text(json.dumps((json.loads(file.read_text()) if file.exists() else {}) | changes))
+
+
+def test_generation_settings_that_transformers_would_not_save_are_kept(base: Path) -> None:
+    edit(base / "generation_config.json", temperature=0.6, top_p=0.95, do_sample=False)
+    given = job(base, settings=ONE_PASS)
+    trained(given)
+    saved = json.loads((given.place / FINAL_MODEL / "generation_config.json").read_text())
+    assert (saved["temperature"], saved["top_p"], saved["eos_token_id"]) == (0.6, 0.95, [END])
+
+
+def test_an_untrained_end_token_is_refused_and_with_the_advice_another_one_is_learned(base: Path) -> None:
+    weights = load_file(base / "model.safetensors")
+    weights["lm_head.weight"][END] = weights["lm_head.weight"][END + 1]  # another special token
+    save_file(weights, base / "model.safetensors", metadata={"format": "pt"})
+    given = job(base, settings=replace(SETTINGS, learning_rate=1e-2))
+    with pytest.raises(TrainingError, match=r"<\|im_end\|> is untrained.*eos_token_id in its generation_config.json"):
+        trained(given)
+
+    edit(base / "generation_config.json", eos_token_id=[0, END])
+    trained(given)
+    assert read_figures(given.place / FIGURES).end_token == "<|endoftext|>"
+    model = transformers.AutoModelForCausalLM.from_pretrained(given.place / FINAL_MODEL)
+    for example in EXAMPLES:
+        assert model(torch.tensor([example.input_ids[:-1]])).logits[0, -1].argmax() == 0
+
+
+@pytest.mark.parametrize("kind", ["first", "always", "bytes with a space", "bytes"])
+def test_learned_tokens_spell_the_answer(kind: str) -> None:
+    """The first three kinds of tokenizer put a space before a text, as those of Llama 2 and Phi-3 do."""
+    backend = tokenizers.Tokenizer(tokenizers.models.BPE(byte_fallback=True))
+    if kind.startswith("bytes"):
+        backend.pre_tokenizer = tokenizers.pre_tokenizers.ByteLevel(add_prefix_space=kind != "bytes")
+        backend.decoder = tokenizers.decoders.ByteLevel()
+    else:
+        backend.pre_tokenizer = tokenizers.pre_tokenizers.Metaspace(prepend_scheme=kind, split=False)
+        backend.decoder = tokenizers.decoders.Metaspace(prepend_scheme=kind)
+    texts = ["print(7)", " return x", "    return x\n", "\n\nx = 0", "0"]
+    backend.train_from_iterator([*texts, "x\ue000"] * 9, tokenizers.trainers.BpeTrainer(show_progress=False))
+    tokenizer = transformers.PreTrainedTokenizerFast(tokenizer_object=backend, eos_token="</s>")
+    prompts = PromptTokenizer(tokenizer, set(), SamplingSettings(), "m")
+    prompt = prompts.encode_text("x = 0")
+    for text in texts:
+        example = plain_example(prompts, prompt, text)
+        assert tokenizer.decode(example.input_ids) == f"{tokenizer.decode(prompt)}{text}</s>"
+
+
+def test_digits_are_split_as_the_tokenizers_file_says(base: Path) -> None:
+    edit(base / "tokenizer_config.json", tokenizer_class="GPT2Tokenizer")  # as SmolLM2's is
+    published = tokenizers.Tokenizer.from_file(str(base / "tokenizer.json"))
+    text = "x = [\n    1,   2]"
+    assert load_tokenizer(base, SamplingSettings()).encode_answer(text) == published.encode(text).ids
+
+
+def test_activations_are_computed_again_only_if_memory_is_short(finished: Job, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(train.room, "free_memory", lambda: 10**5)
+    tight = job(finished.base, "tight")
+    trained(tight)
+    assert [read_figures(one.place / FIGURES).checkpointing for one in (finished, tight)] == [False, True]
+    assert losses(tight) == pytest.approx(losses(finished), rel=1e-4)
+
+
+def test_a_checkpoint_counts_with_another_minimum_of_steps_but_not_with_other_adapters(base: Path) -> None:
+    """Earlier releases had that minimum beside the user's epochs, and put adapters on vision layers."""
+    given = job(base, settings=replace(SETTINGS, epochs=10))
+    interrupted(given, at_step=6)
+    exact = replace(given, settings=replace(given.settings, steps=0))
+    assert len(train.LoraTrainer(exact, quiet).steps) == 5
+    folder = given.place / "trainer" / "checkpoint-5"
+    file = folder / "adapter_model.safetensors"
+    save_file(load_file(file) | {"base_model.model.vision.lora_A.weight": torch.zeros(1, 1)}, file)
+    completion.mark_complete(folder, [file.name])
+    assert train.LoraTrainer(exact, quiet).steps == []
+
+
 # What is refused
+
+
+def test_layers_that_the_model_lacks(base: Path) -> None:
+    with pytest.raises(
+        TrainingError, match="--layers experts: the model has no such layers; give some of attention, mlp"
+    ):
+        train.LoraTrainer(job(base, settings=replace(SETTINGS, layers=(Layers.EXPERTS,))), quiet)
+
+
+def test_the_check_of_the_whole_model_finds_what_no_layer_shows(base: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    merged = train.adapters.merged
+
+    def without_one_adapter(adapted: Any, check: Any) -> Any:
+        adapted.get_base_model().model.layers[0].self_attn.v_proj.lora_B["default"].weight.data.zero_()
+        return merged(adapted, check)
+
+    monkeypatch.setattr(train.adapters, "merged", without_one_adapter)
+    given = job(base)
+    trained(given)
+    with pytest.raises(TrainingError, match="log-probabilities differ"):
+        check_figures(read_figures(given.place / FIGURES))
 
 
 @pytest.mark.parametrize("rate", [1e4, 1e12])
@@ -523,6 +625,7 @@ def test_a_process_trains(by_process: Train) -> None:
     assert [step.number for step, _ in watcher.steps] == list(range(1, 31))
     assert {steps for _, steps in watcher.steps} == {30}
     assert [step.loss for step, _ in watcher.steps] == [s.loss for s in read_figures(place.figures).steps]
+    assert "so they get 10 epochs" in watcher.stages.pop(1)
     assert watcher.stages == ["starting the trainer", "training", "comparing with the base", "merging", "ended"]
     assert written(place.final_model) == written(place.adapter)
     assert not (place.root / "tmp.training").exists()
@@ -531,7 +634,7 @@ def test_a_process_trains(by_process: Train) -> None:
 @pytest.mark.parametrize(
     ("settings", "examples", "said"),
     [
-        pytest.param(SETTINGS, [], "no sample was kept", marks=pytest.mark.nightly),
+        pytest.param(SETTINGS, [], "there is no example", marks=pytest.mark.nightly),
         (replace(SETTINGS, learning_rate=1e12), EXAMPLES, "the gradient norm of step"),
     ],
 )

@@ -28,7 +28,7 @@ QUICK = (
     "--cycles", "1", "--samples", "4", "--train-samples", "8", "--max-tokens", "8", "--dev-share", "0.25",
     "--batch-size", "4", "--solved-above", "1", "--train-temperature", "1", "--engine", "transformers",
 )  # fmt: skip
-CALM = (*FULL, *QUICK, "--control", "sham", "--limit", "3", "--output", "out")
+CALM = (*FULL, *QUICK, "--control", "sham", "--limit", "3", "--keep-merged", "chosen", "--output", "out")
 
 
 @pytest.fixture(scope="module")
@@ -111,6 +111,12 @@ def test_from_the_first_sample_to_the_summary(calm: tuple[CommandLine, Answer]) 
         assert summary["test"][name]["generated"] == 12
     assert set(summary["test"]["differences"]) == {"final - baseline", "final - sham", "sham - baseline"}
     assert (root / "cycle_1" / "final_model" / "model.safetensors").exists()
+    assert [path.parent.parent.name for path in root.rglob("model.safetensors")] == ["cycle_1"]
+    (pair,) = hf.compare(root / "baseline.json", root / "final.json").pairs
+    gain = summary["test"]["differences"]["final - baseline"]["pass_at_1"]
+    assert (gain["low"], gain["high"]) == (pair.low, pair.high)
+    base, final = (talker.json(f"out/{name}.json")["run"]["model"] for name in ("baseline", "final"))
+    assert base["sha256"].startswith(final["stages"][0])
     assert not list(root.rglob("tmp.*"))
     assert summary["resumed"] == 0
     before = contents(root)
@@ -198,7 +204,7 @@ def test_killed_twice_with_a_real_model(halo: CommandLine) -> None:
 @TRAINABLE
 @pytest.mark.timeout(600)
 def test_where_nothing_is_right_nothing_is_trained(shared: CommandLine) -> None:
-    """And what was drawn is there the next time."""
+    """And what was drawn is there the next time, also for the command that the error advises."""
     shared.write("never.jsonl", *({**one, "expected_output": "never"} for one in NUMBERS[:8]))
     command = (*FULL[:6], "--train-prompts", "never.jsonl", *QUICK, "--dev-share", "0", "--output", "never")
     drawn: list[dict[str, bytes]] = []
@@ -212,6 +218,10 @@ def test_where_nothing_is_right_nothing_is_trained(shared: CommandLine) -> None:
         assert not any("final_model" in name for name in found)
         drawn.append({name: what for name, what in found.items() if "samples" in name or "baseline" in name})
     assert drawn[0] == drawn[1] != {}
+    advised = answer.complaint.partition("repeat the command with ")[2].split()
+    followed = shared(*command, *advised, timeout=600)
+    assert (advised[:2], followed.status) == (["--keep", "best"], 0), followed.err
+    assert contents(shared.directory / "never").items() >= drawn[0].items()
 
 
 # Mistakes
@@ -421,3 +431,36 @@ def test_a_teacher_writes_the_first_cycle_and_the_student_the_second(shared: Com
     assert {cycle for _, cycle, _ in summary["sham"]["selection"]["samples"]} == {1}
     assert summary["sham"]["selection"]["dropped"]["too long for the student"] == 8
     assert "teacher.model" in shared(*command, "scripted:./big.jsonl").complaint
+
+
+@TRAINABLE
+@pytest.mark.nightly
+@pytest.mark.timeout(1800)
+def test_cycles_that_kept_only_their_adapters_are_models_and_stages(shared: CommandLine) -> None:
+    options = ("--cycles", "3", "--dev-share", "0", "--continue", "--keep-merged", "chosen", "--output", "lean")
+    answer = shared("raft", "train", "--model", "model", "--prompts", "train.jsonl", *QUICK, *options, timeout=1200)
+    assert answer.status == 0, answer.err
+    assert [path.parts[-3] for path in (shared.directory / "lean").rglob("model.safetensors")] == ["cycle_3"]
+    run = ("benchmark", "run", "--prompts", "test.jsonl", "--max-tokens", "8", "--engine", "transformers")
+    for file, model in {
+        "a": "lean/cycle_3",
+        "b": "lean/cycle_2_final",
+        "c": "lean/cycle_1/final_model",
+        "d": "model",
+    }.items():
+        assert shared(*run, "--model", model, "--output", f"stages/{file}.json").status == 0
+    rows = hf.compare(shared.directory / "stages").rows
+    assert [row.result.name for row in rows] == ["model", "cycle_1", "cycle_2", "cycle_3"]
+
+
+@TRAINABLE
+def test_a_model_that_no_engine_can_sample_is_refused_before_anything_is_written(
+    shared: CommandLine, model_directory: Path
+) -> None:
+    from support.families import write_family
+
+    write_family("Nemotron 3", model_directory, shared.directory / "mamba")
+    answer = shared("raft", "train", "-m", "mamba", "-p", "train.jsonl", *QUICK, "-o", "refused")
+    assert (answer.status, "engine transformers cannot run" in answer.err) == (2, True)
+    assert "trying a step" not in answer.err
+    assert not (shared.directory / "refused").exists()

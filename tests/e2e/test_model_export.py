@@ -31,6 +31,7 @@ from halo_forge.models.gguf_export.compare import accepted_conversations, compar
 from halo_forge.models.gguf_export.modelfile import go_template
 from halo_forge.models.openai.address import parse_address
 from halo_forge.models.openai.engine import OpenAIEngine
+from halo_forge.models.prompt_style import record_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.raft.examples import load_tokenizer
 from halo_forge.types import PromptStyle
@@ -178,3 +179,21 @@ def test_ollama_renders_the_trained_prompts(made: ModelExport, model: Path, olla
         body = {"model": "small", "messages": prompt.message_dicts(), "stream": False, "_debug_render_only": True}
         answer = httpx.post(f"{ollama['OLLAMA_HOST']}/api/chat", json=body, timeout=LONG_S, trust_env=False).json()
         assert answer["_debug_info"]["rendered_template"] == tokenizer.render(prompt)
+
+
+@OLLAMA
+def test_the_prompts_of_the_training_stay_with_the_file_and_in_ollama(
+    model: Path, ollama: dict[str, str], tmp_path: Path
+) -> None:
+    """Also without our Modelfile, when Ollama takes the model for a chat model because of its template."""
+    trained = shutil.copytree(model, tmp_path / "trained")
+    record_style(trained, PromptStyle.COMPLETION)
+    made = export(trained, tmp_path / "out", quantization="q8_0")
+    assert (made.comparison.differences, made.comparison.remarks) == ((), ())
+    bare = tmp_path / "Modelfile"
+    bare.write_text(f"FROM {made.gguf}\n")
+    for name, modelfile in (("ours", made.modelfile), ("bare", bare)):
+        subprocess.run(["ollama", "create", name, "-f", str(modelfile)], env=ollama, check=True)
+        address = parse_address(f"{ollama['OLLAMA_HOST']}/v1#{name}", {})
+        with closing(OpenAIEngine(address, SamplingSettings())) as engine:
+            assert engine.prompt_choice.style is PromptStyle.COMPLETION, name

@@ -104,7 +104,8 @@ def _all_is_there(halo: CommandLine, root: Path) -> None:
     assert len(record["asked"]["data_sha256"]) == 64
     assert record["asked"]["settings"]["epochs"] == 1
     trained = record["training"]
-    assert (trained["examples"], trained["steps"]) == (200, 30)  # 25 are a pass, and 30 the least
+    assert (trained["examples"], trained["steps"]) == (200, 25)
+    assert (trained["epochs"], trained["layers"]) == (1, {"attention": 4, "mlp": 3})
     assert trained["loss_end"] < trained["loss_start"]
     assert [step["loss"] for step in halo.json("models/sft/training.json")["steps"]] == trained["losses"]
     examples = halo.lines("models/sft/examples.jsonl")
@@ -180,8 +181,20 @@ def test_mistakes_leave_nothing_behind(ready: CommandLine) -> None:
     assert "holds something else (config.json)" in refused(ready, *TRAIN, "--output", "model")
     ready.write("data.jsonl", *DATA[:5])
     before = contents(ready.directory)
-    assert "5 answers are 10 steps in 10 passes" in ready(*TRAIN).complaint
+    assert "5 answers are 10 steps in 10 passes" in ready(*TRAIN[:-2]).complaint
     assert contents(ready.directory) == before
+
+
+@TRAINABLE
+def test_an_export_that_would_fail_is_refused_before_the_training(ready: CommandLine) -> None:
+    """Only writing the file shows that halo-forge does not know how this tokenizer splits a text."""
+    file = ready.directory / "model" / "tokenizer.json"
+    file.write_text(json.dumps(json.loads(file.read_text()) | {"pre_tokenizer": {"type": "Whitespace"}}))
+    answer = ready(*TRAIN, "--export", "gguf", timeout=LONG_S)
+    assert answer.status == 2
+    assert "--export: the model: its tokenizer is not byte-level BPE" in answer.err
+    assert "answers to learn" not in answer.err
+    assert not (ready.directory / "models").exists()
 
 
 @TRAINABLE

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from glob import glob
 from itertools import chain
@@ -16,10 +17,15 @@ PROGRAM = '#include <cstdio>\nint main() { std::puts("5"); }'
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(shutil.which("g++") is None, reason="needs g++")]
 
 
-def typed(halo: CommandLine, line: str) -> Answer:
-    """Run a command that has to succeed. Patterns are expanded as a shell does."""
+def words_of(halo: CommandLine, line: str) -> list[str]:
+    """A command's arguments. Patterns are expanded as a shell does."""
     words = [sorted(glob(word, root_dir=halo.directory)) if "*" in word else [word] for word in line.split()[1:]]
-    answer = halo(*chain(*words), timeout=900)
+    return list(chain(*words))
+
+
+def typed(halo: CommandLine, line: str) -> Answer:
+    """Run a command that has to succeed."""
+    answer = halo(*words_of(halo, line), timeout=900)
     assert answer.status == 0, answer.err
     return answer
 
@@ -39,7 +45,18 @@ def benchmark_and_compare(halo: CommandLine, engine: str) -> None:
     for stage in STAGES:
         typed(halo, f"{run}/{stage}/final_model --output results/{stage}.json")
     compare = "halo-forge benchmark compare results/*.json"
-    assert "left out, in the folders below: results/raft/cycle_1.json" in typed(halo, compare).err
+    compared = json.loads(typed(halo, f"{compare} --format json --html stages.html").out)
+    names = [model["name"] for model in compared["models"] if "test" not in model["name"]]  # the first run's own file
+    assert names == ["sft", "cycle_1", "benchmark", "cycle_3", "cycle_5"]
+    assert compared["baseline"] == "sft"
+    assert "pass@1 after each stage of training" in (halo.directory / "stages.html").read_text()
+    named = halo("benchmark", "compare", "results/benchmark.json", "results/sft.json")
+    assert "left out, in the folders below: results/raft/cycle_1.json" in named.err
+    assert "the baseline is cycle_3" in named.err
+    gated = halo(*words_of(halo, f"{compare} --require no-worse --margin 3"))
+    assert "the baseline is cycle_3" in gated.err
+    assert "cycle_1" not in gated.out
+
     for file in (halo.directory / "results").glob("*.json"):
         if not file.name.startswith("sft."):
             file.unlink()

@@ -32,7 +32,6 @@ from halo_forge.types import UNCATEGORIZED, Estimate
 _Key = TypeVar("_Key")
 
 _LEVEL = 0.05
-_NEAR_0 = 1e-9  # a bound that only just excludes 0
 
 
 def build_comparison(
@@ -109,7 +108,7 @@ def _candidate(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, alph
         low, high = min(low, 0.0), max(high, 0.0)
     elif is_sign_shown:
         is_better = pair.direction is Direction.BETTER
-        low, high = (max(low, _NEAR_0), high) if is_better else (low, min(high, -_NEAR_0))
+        low, high = (max(low, margin.NEAR_0), high) if is_better else (low, min(high, -margin.NEAR_0))
     found = Candidate(pair.a, rule.outcome(low, high), pair.difference, low, high)
     if found.outcome is not GateOutcome.UNDECIDED:
         return found

@@ -17,7 +17,10 @@ from statistics import NormalDist
 import numpy as np
 from numpy.typing import NDArray
 
+from halo_forge.comparison.power import fewest_differing
+
 ALPHA = 0.05
+NEAR_0 = 1e-9  # a bound that only just excludes 0
 _POWER = 0.84  # standard errors, for a decision in 80% of cases
 _MOST_SHIFT = 2.5  # standard errors by which new samples may move a difference
 _MOST_PROBLEMS = 10_000_000
@@ -81,8 +84,16 @@ def samples_may_settle(
     error = max(rerun_se, math.sqrt(2 * other * (1 - other) / samples / len(gaps)))
     signal = max(0.0, 1 - error**2 * len(gaps) / variance) if variance else 0.0
     without_noise = mean + (values - mean) * math.sqrt(signal)
-    moved = (np.clip(without_noise + shift * error, -1, 1) for shift in (-_MOST_SHIFT, 0, _MOST_SHIFT))
-    return any(settles(*_interval(one, counts, alpha)) for one in moved)
+    reach = NormalDist().inv_cdf(1 - alpha / 2) * math.sqrt(signal * variance / len(gaps))
+
+    def is_settled(shift: float) -> bool:
+        low, high = _interval(np.clip(without_noise + shift, -1, 1), counts, alpha)
+        # A gate takes the sign of the difference from the paired test, which needs fewer problems than these bounds.
+        if len(gaps) >= fewest_differing(alpha) and abs(mean + shift) > reach:
+            low, high = (max(low, NEAR_0), high) if mean + shift > 0 else (low, min(high, -NEAR_0))
+        return settles(low, high)
+
+    return any(is_settled(errors * error) for errors in (-_MOST_SHIFT, 0, _MOST_SHIFT))
 
 
 def _counted(gaps: Sequence[float]) -> tuple[_Array, _Array]:

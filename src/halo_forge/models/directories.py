@@ -116,7 +116,7 @@ def model_directory(path: Path) -> Path | None:
     """The model's directory: `path`, or the one that it refers to in a training run; ``None`` if there is no model."""
     candidates = [path, *(path / name for name in _RESULT_DIRECTORIES)]
     if (cycle := _CYCLE.fullmatch(path.name)) is not None:
-        candidates += [path.with_name(cycle[1]) / name for name in _RESULT_DIRECTORIES]
+        candidates.append(path.with_name(cycle[1]) / _RESULT_DIRECTORIES[0])
     files = ((directory, directory / name) for directory in candidates for name in (ADAPTER_FILE, MODEL_FILE))
     return next((directory for directory, file in files if os.path.isfile(file)), None)
 

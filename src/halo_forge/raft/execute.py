@@ -179,23 +179,12 @@ def _run_cycles(
     progress = TrainingProgress(listener)
     measuring = partial(measure_training, enabled=spec.hardware_metrics)
     trainer = Trainer(plan.processes, cancel, progress, measuring, tokenizer, gguf_file(source))
-    disk = disk_needs(plan, paths, KeepMerged(spec.keep_merged), fresh=spec.fresh)
-    is_untried = spec.fresh or not paths.cycle(1).figures.exists()
-    with waiting(listener, "checking the model"):
-        disk.check(paths.root)
-        if exporter is not None:
-            exporter.check(plan.base)
-        if is_untried:
-            check_enough_steps(plan)
-            check_student(plan, parts)
-    if is_untried:
-        listener(Note("trying a step of training"))
-        try_training(trainer, plan.base, plan.training, exporter, paths.root, disk)
+    notes = _try_out(spec, plan, trainer, exporter, paths, parts, listener)
     resumed = paths.claim(plan, fresh=spec.fresh)
     remove_killed_trials(paths.root)
     counts = f"{len(plan.train)} problems to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"
     listener(Note(counts))
-    listener(Planned(replace(preview(plan, paths, parts), notes=training_notes(plan, parts, disk))))
+    listener(Planned(replace(preview(plan, paths, parts), notes=notes)))
     runner = Runner(plan, cancel, progress, trainer, without_plans(listener), rejudges_earlier=paths.corrected.exists())
     if sampling.offers_tools:
         runner = replace(runner, as_gguf=partial(as_gguf, source, paths.gguf_folder))
@@ -208,6 +197,32 @@ def _run_cycles(
         raise PhaseFailed(f"{failed}; run the same command to resume") from failed
     finally:
         paths.close_session()
+
+
+def _try_out(
+    spec: RaftSpec | FullSpec,
+    plan: Plan,
+    trainer: Trainer,
+    exporter: Exporter | None,
+    paths: RunPaths,
+    parts: Split,
+    listener: Listener,
+) -> tuple[str, ...]:
+    """Check everything that could fail after the sampling. Returns the notes for the plan."""
+    disk = disk_needs(plan, paths, KeepMerged(spec.keep_merged), fresh=spec.fresh)
+    has_trained = not spec.fresh and paths.cycle(1).figures.exists()
+    with waiting(listener, "checking the model"):
+        disk.check(paths.root)
+        if exporter is not None:
+            exporter.check(plan.base)
+        if not has_trained:
+            check_enough_steps(plan)
+            check_student(plan, parts)
+        notes = training_notes(plan, parts, disk)
+    if not has_trained:
+        listener(Note("trying a step of training"))
+        try_training(trainer, plan.base, plan.training, exporter, paths.root, disk)
+    return notes
 
 
 def _choose_problems(spec: RaftSpec | FullSpec, listener: Listener) -> _Problems:

@@ -64,7 +64,7 @@ class DiskNeeds:
     def check(self, root: Path) -> None:
         """Raise `UserError` if the disk of `root` is too small."""
         free, needed = free_bytes(root), self.total(self.keep)
-        if free >= needed:
+        if free >= needed or not self.trainings:
             return
         advice = "make room, or choose another --output"
         if self.keep is KeepMerged.ALL and free >= self.total(KeepMerged.CHOSEN):

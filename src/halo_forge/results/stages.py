@@ -1,7 +1,8 @@
 """Recognises results of the stages of one training, such as a base model, its SFT model and the RAFT cycles after it.
 
 A model that halo-forge has trained lists the ids of all its stages, and its results repeat that list. Models of version
-1.0 have no such list, and are recognised by the names that the training commands give their directories.
+1.0 and those of a server have no such list. They are recognised by the names ``sft`` and ``cycle_N``, of their
+directories or else of their result files.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ def stage_numbers(results: Sequence[Result]) -> list[int | None]:
 
     Only the longest training counts, and only if at least two of its stages are among the results.
     """
-    for numbers in (_by_record(results), _by_directory(results)):
+    for numbers in (_by_record(results), _by_name(results)):
         if len(set(numbers) - {None}) > 1:
             return numbers
     return [None] * len(results)
@@ -53,10 +54,17 @@ def _history(result: Result) -> list[str]:
     return [stage_id(weights)] if isinstance(weights, str) else []
 
 
-def _by_directory(results: Sequence[Result]) -> list[int | None]:
+def _by_name(results: Sequence[Result]) -> list[int | None]:
     if any(result.setting("model", "stages") for result in results):  # names must not contradict a record
         return []
-    found = [_TRAINED.search(str(result.setting("model", "source"))) for result in results]
+    by_model = _numbered([str(result.setting("model", "source")) for result in results])
+    by_file = _numbered([result.path.removesuffix(".json") for result in results])
+    return [of_file if of_model is None else of_model for of_model, of_file in zip(by_model, by_file, strict=True)]
+
+
+def _numbered(paths: Sequence[str]) -> list[int | None]:
+    """0 for a path that ends in ``sft``, and N for ``cycle_N``, unless the cycles are those of several runs."""
+    found = [_TRAINED.search(path) for path in paths]
     if len({match["run"] for match in found if match is not None and match["cycle"]}) > 1:
-        return []
+        return [None] * len(paths)
     return [None if match is None else int(match["cycle"] or 0) for match in found]

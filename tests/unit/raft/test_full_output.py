@@ -40,10 +40,10 @@ def slow(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
     monkeypatch.setattr(execute, "check_installed", lambda: None)
     monkeypatch.setattr(execute, "find_model", lambda *_: SimpleNamespace(name="m", built_in=None, hub_gguf=None))
-    monkeypatch.setattr(execute, "try_training", lambda *_: None)
+    monkeypatch.setattr(execute, "_try_out", lambda *_: ())
     monkeypatch.setattr(execute, "trainable", trainable)
     monkeypatch.setattr(execute, "run", run)
-    monkeypatch.setattr(execute, "export", lambda *_: None)
+    monkeypatch.setattr(execute, "gguf_file", lambda *_: None)
     return begun
 
 

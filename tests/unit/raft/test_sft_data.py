@@ -34,6 +34,9 @@ class Letters:
         self.style = style
         self._tag = tag
 
+    def encode_continuation(self, text: str) -> list[int]:
+        return self.encode_answer(text)
+
     def encode_answer(self, text: str) -> list[int]:
         return [END if letter == "|" else ord(letter) for letter in text]
 

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import math
+import re
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from halo_forge.errors import StoreError, TrainingError
+from halo_forge.errors import StoreError, TrainingError, UserError
 from halo_forge.raft import completion
+from halo_forge.raft.spec import LoraSettings
 from halo_forge.raft.training import FIGURES as FIGURES_FILE
 from halo_forge.raft.training import (
     MERGED_GAP,
     MIN_STEPS,
+    TRAINING_STAGE,
     Job,
     Step,
     TrainFigures,
@@ -22,6 +26,7 @@ from halo_forge.raft.training import (
     check_step,
     default_learning_rate,
     loss_start_and_end,
+    memory_advice,
     prepare_environment,
     read_figures,
     show_one_gpu,
@@ -48,12 +53,46 @@ def test_how_many_steps(examples: int, settings: TrainSettings, steps: int) -> N
     assert settings.planned_steps(examples) == steps
 
 
-@pytest.mark.parametrize("examples", [1, 7, 8])
-def test_too_few_steps_are_refused(examples: int) -> None:
-    with pytest.raises(TrainingError) as caught:
-        TrainSettings().planned_steps(examples)
-    assert f"{examples} answers are 10 steps in 10 passes, and fewer than {MIN_STEPS}" in str(caught.value)
-    assert "--train-samples" in str(caught.value)
+@pytest.mark.parametrize("processes", [1, 2, 4])
+@pytest.mark.parametrize("examples", range(1, 9))
+def test_too_few_steps_are_refused_with_advice_that_works(examples: int, processes: int) -> None:
+    with pytest.raises(TrainingError, match=f"10 steps in 10 passes, and fewer than {MIN_STEPS}") as caught:
+        TrainSettings().planned_steps(examples, processes)
+    ((option, value),) = re.findall(r"--([a-z-]+) (\d+)", str(caught.value))
+    followed = LoraSettings(**{option.replace("-", "_"): int(value)}, train_gpus=processes).train_settings(0)
+    assert followed.planned_steps(examples, processes) >= MIN_STEPS
+
+
+@pytest.mark.parametrize(("epochs", "examples", "steps"), [(5, 32, 20), (3, 32, 12), (1, 1, 1), (1.1, 80, 11)])
+def test_the_users_epochs_are_exact(epochs: float, examples: int, steps: int) -> None:
+    assert LoraSettings(epochs=epochs).train_settings(0).planned_steps(examples) == steps
+
+
+def test_a_note_says_if_a_training_is_longer_than_its_epochs_or_too_short() -> None:
+    assert "7.5 epochs" in LoraSettings().train_settings(0).length_note(32)
+    assert "--epochs 5 would be enough" in LoraSettings(epochs=3).train_settings(0).length_note(32)
+    assert LoraSettings(epochs=5).train_settings(0).length_note(32) is None
+    assert LoraSettings().train_settings(0).length_note(800) is None
+
+
+def test_a_smaller_micro_batch_is_advised_only_if_there_is_one(tmp_path: Path) -> None:
+    job = Job(tmp_path, tmp_path, tmp_path, TrainSettings(batch=6, micro_batch=4))
+    sizes = [job.settings.at_once]
+    while found := re.search(r"--micro-batch (\d+)", memory_advice(job, TRAINING_STAGE)):
+        job = replace(job, settings=replace(job.settings, micro_batch=int(found[1])))
+        sizes.append(job.settings.at_once)
+    assert sizes == [3, 1]
+    assert "--micro-batch" not in memory_advice(Job(tmp_path, tmp_path, tmp_path, TrainSettings()), "merging")
+
+
+def test_layers_are_recorded_only_if_they_are_not_the_default() -> None:
+    chosen = LoraSettings(layers="routers, attention").train_settings(0)
+    assert chosen.as_json()["layers"] == ["attention", "routers"]
+    assert TrainSettings.from_json(chosen.as_json()) == chosen == LoraSettings(layers=chosen.layers).train_settings(0)
+    assert "layers" not in LoraSettings(layers=["experts", "mlp", "attention"]).train_settings(0).as_json()
+    for layers, says in (("vision", "no images"), ("", "give some of attention"), ("q_proj", "give some of")):
+        with pytest.raises(UserError, match=says):
+            LoraSettings(layers=layers)
 
 
 def test_too_few_steps_in_more_than_a_pass() -> None:
@@ -62,7 +101,7 @@ def test_too_few_steps_in_more_than_a_pass() -> None:
 
 
 def test_nothing_to_learn_from() -> None:
-    with pytest.raises(TrainingError, match="no sample was kept"):
+    with pytest.raises(TrainingError, match="no example to learn from"):
         TrainSettings().planned_steps(0)
 
 
@@ -175,11 +214,15 @@ def test_the_loss_at_either_end_does_not_go_by_lengths(losses: list[float], ends
         check_losses(steps_of(losses), 4)
 
 
-@pytest.mark.parametrize("losses", [[1.0] * 4 + [1.6] * 4, [1.0, 1.0, 1.6, 1.6]])
-def test_a_loss_that_rises(losses: list[float]) -> None:
+@pytest.mark.parametrize(("losses", "pass_steps"), [([1.0] * 4 + [1.6] * 4, 4), ([1.0] * 10 + [1.6] * 10, 20)])
+def test_a_loss_that_rises(losses: list[float], pass_steps: int) -> None:
     with pytest.raises(TrainingError, match=r"the loss rose from 1 to 1.6; lower --learning-rate"):
-        check_losses(steps_of(losses), 4)
-    check_losses(steps_of([min(loss, 1.5) for loss in losses]), 4)
+        check_losses(steps_of(losses), pass_steps)
+    check_losses(steps_of([min(loss, 1.5) for loss in losses]), pass_steps)
+
+
+def test_a_few_different_batches_do_not_show_a_rise() -> None:
+    check_losses(steps_of([1.0, 1.0, 1.6, 1.6]), 4)
 
 
 def test_a_job_and_its_figures_come_back_as_they_were(tmp_path: Path) -> None:

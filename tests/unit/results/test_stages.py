@@ -1,0 +1,44 @@
+"""Which results are stages of one training, and their order."""
+
+from __future__ import annotations
+
+from halo_forge.result import Result
+from halo_forge.results.stages import in_training_order, stage_id, stage_numbers
+from support.comparing import result
+
+BASE = "b" * 64
+
+
+def of(name: str, *stages: str, **model: str) -> Result:
+    recorded = {"stages": [stage_id(BASE), *stages]} if stages else {}
+    return result(name, [(1, 1)], {"model": model | recorded})
+
+
+def order(*results: Result) -> list[str]:
+    return [one.name for one in in_training_order(results)]
+
+
+def test_the_record_decides_and_not_the_name() -> None:
+    late = of("late", "1", "2", "3", source="models/sft/final_model")
+    early, middle = of("early", "1", source="raft/cycle_1"), of("middle", "1", "2", source="raft/cycle_2")
+    assert order(late, middle, of("base", sha256=BASE), early) == ["base", "early", "middle", "late"]
+
+
+def test_other_models_and_side_branches_keep_their_places() -> None:
+    results = (of("other", sha256="c" * 64), of("second", "1", "2"), of("sham", "9"), of("first", "1"))
+    assert stage_numbers(results) == [None, 2, None, 1]
+    assert order(*results) == ["other", "first", "sham", "second"]
+
+
+def test_models_without_a_record_are_known_by_their_directories() -> None:
+    sources = ("models/raft/cycle_10/final_model", "models/raft/cycle_9_final", "models/sft/final_model", "gpt")
+    assert stage_numbers([of(source, source=source) for source in sources]) == [10, 9, 0, None]
+
+
+def test_a_servers_models_are_known_by_their_result_files() -> None:
+    assert stage_numbers([of(name, source="http://host/v1") for name in ("cycle_2", "sft", "other")]) == [2, 0, None]
+
+
+def test_cycles_of_two_runs_and_a_single_stage_are_no_training() -> None:
+    assert stage_numbers([of("a", source="a/cycle_2"), of("b", source="b/cycle_1")]) == [None, None]
+    assert stage_numbers([of("a", "1"), of("b", "1"), of("c", "2")]) == [None] * 3
