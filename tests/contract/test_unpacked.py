@@ -141,6 +141,6 @@ def test_no_room(model_path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPat
 
 
 def test_a_missing_package(model_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(sys.modules, "gguf", None)
-    with pytest.raises(ModelError, match=r"needs gguf; run: .* install 'halo-forge\[train\]'"):
+    monkeypatch.setitem(sys.modules, "transformers", None)
+    with pytest.raises(ModelError, match=r"needs transformers; run: .* install 'halo-forge\[train\]'"):
         dequantized(model_path)

@@ -35,7 +35,7 @@ from halo_forge.types import PromptStyle
 _log = logging.getLogger(__name__)
 
 _FORMAT = 1  # version of the cached directories; raise it when this module's output changes
-_PACKAGES = ("torch", "transformers", "gguf")
+_PACKAGES = ("torch", "transformers")
 _END_KEYS = ("eos_token_id", "eot_token_id", "eom_token_id")
 _END_NAMES = frozenset(
     ("<|endoftext|>", "<|end_of_text|>", "<|im_end|>", "<|eot_id|>", "<|eom_id|>", "<end_of_turn>", "</s>")

@@ -184,7 +184,9 @@ def _run_cycles(
     remove_killed_trials(paths.root)
     counts = f"{len(plan.train)} problems to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"
     listener(Note(counts))
-    listener(Planned(replace(preview(plan, paths, parts), notes=notes)))
+    listener(Planned(preview(plan, paths, parts)))
+    for note in notes:
+        listener(Note(f"plan: {note}"))
     runner = Runner(plan, cancel, progress, trainer, without_plans(listener), rejudges_earlier=paths.corrected.exists())
     if sampling.offers_tools:
         runner = replace(runner, as_gguf=partial(as_gguf, source, paths.gguf_folder))

@@ -39,10 +39,11 @@ async function takeNews({ results, unjudged }) {
   } else if (!unjudged) {
     return;
   }
-  if (wasGrowing && shown) await render();
+  if (wasGrowing && shown && problemById.has(shown.id)) await render();
 }
 
-const isGrowing = (id) => problemById.get(id)?.samples.flat().some(isUnjudged);
+// A page that was made while an episode got its verdict may lack the problem, until the next page has it again.
+const isGrowing = (id) => problemById.get(id)?.samples.flat().some(isUnjudged) ?? true;
 
 async function replacePage() {
   const fresh = await fetchDocument(location.pathname + location.search);
