@@ -116,7 +116,10 @@ def test_a_family_goes_the_whole_way(name: str, model_directory: Path, tmp_path:
     header = read_header(file)
     assert header.layers - 1 == 4  # without a layer for multi-token prediction, which the weights lack
     assert described_choice(header.values).style is PromptStyle.CHAT
-    assert compare_prompts(file, load_tokenizer(merged, GREEDY)).differences == ()
+    differences = compare_prompts(file, load_tokenizer(merged, GREEDY)).differences
+    assert ["a system message" in one for one in differences] == (
+        [True] if name == "Olmo 3" else []
+    )  # as the page says
     assert has_learned(answer_of(file, "llamacpp"))
 
 

@@ -453,6 +453,17 @@ def test_generation_settings_that_transformers_would_not_save_are_kept(base: Pat
     assert (saved["temperature"], saved["top_p"], saved["eos_token_id"]) == (0.6, 0.95, [END])
 
 
+def test_the_configuration_stays_as_it_was_published(base: Path) -> None:
+    """transformers would save these older keys under names that other programs do not know."""
+    published = json.loads((base / "config.json").read_text())
+    del published["rope_parameters"]
+    published |= {"rope_theta": 10000.0, "rope_scaling": None}
+    (base / "config.json").write_text(json.dumps(published))
+    given = job(base, settings=ONE_PASS)
+    trained(given)
+    assert json.loads((given.place / FINAL_MODEL / "config.json").read_text()) == published
+
+
 def test_an_untrained_end_token_is_refused_and_with_the_advice_another_one_is_learned(base: Path) -> None:
     weights = load_file(base / "model.safetensors")
     weights["lm_head.weight"][END] = weights["lm_head.weight"][END + 1]  # another special token

@@ -104,6 +104,7 @@ _QWEN_VISION = {
 }
 
 _THINK = "<think> </think>"
+_UP_TO_A_MULTIPLE_OF_8 = " ".join(f"<unused{number}>" for number in range(6))  # as the converter expects of Nemotron
 _GEMMA4_TOKENS = "<|turn> <turn|> <|channel> <channel|> <|think|>"
 _GLM_TOKENS = f"{_THINK} [gMASK] <sop> <|user|> <|assistant|> <|system|> <|observation|>"
 
@@ -169,7 +170,7 @@ FAMILIES = {
     "Gemma 4 with experts": Family(
         "gemma4", _with_images(_GEMMA4 | _GEMMA4_EXPERTS, _GEMMA4_VISION), "gemma4_v2", _GEMMA4_TOKENS
     ),
-    "Nemotron 3": Family("nemotron_h", _DENSE | _MAMBA, "nemotron_3_nano", _THINK),
+    "Nemotron 3": Family("nemotron_h", _DENSE | _MAMBA, "nemotron_3_nano", f"{_THINK} {_UP_TO_A_MULTIPLE_OF_8}"),
 }
 
 

@@ -13,11 +13,17 @@ from halo_forge.models.hub import fetch
 from halo_forge.raft.enums import KeepMerged
 
 OPTIMISER_COPIES = 3  # of an adapter: its gradient, and AdamW's two moments
-LOGIT_BYTES = 12  # for each entry of the vocabulary: the logit, its softmax and its gradient, in float32
+_LOGIT_BYTES = 12  # a logit, its softmax and its gradient, in float32
+_LOGITS_AT_ONCE = 32_768  # TRL computes the loss for so much of the vocabulary at a time
 _LIBRARY_BYTES = 1.5e9  # torch and its workspaces
 _WEIGHT_SHARE = 1.15  # the adapter with its optimiser, and the layer that is being merged
 _LAYER_VECTORS = 40  # of the model's width, for each token: the activations of the layer that is being computed
 _MOST_MERGED = 3  # with `KeepMerged.CHOSEN`: the best cycle so far, the one before the newest, and the newest
+
+
+def loss_bytes(tokens: int, vocabulary: int) -> int:
+    """The memory for computing the loss of so many tokens."""
+    return tokens * min(vocabulary, _LOGITS_AT_ONCE) * _LOGIT_BYTES
 
 
 def training_memory(base: Path, tokens: int) -> tuple[float, float]:
@@ -32,7 +38,7 @@ def training_memory(base: Path, tokens: int) -> tuple[float, float]:
     config = read_config(weights)
     parameters, text = float32_bytes(weights, config) / 4, config.get_text_config()
     numbers = _WEIGHT_SHARE * parameters + tokens * text.hidden_size * (text.num_hidden_layers + _LAYER_VECTORS)
-    rest = _LIBRARY_BYTES + tokens * text.vocab_size * LOGIT_BYTES
+    rest = _LIBRARY_BYTES + loss_bytes(tokens, text.vocab_size)
     return 2 * numbers + rest, 4 * numbers + rest
 
 

@@ -10,11 +10,13 @@ from typing import Any
 
 import transformers
 
-from halo_forge.models.directories import Checkpoint
+from halo_forge.models.directories import MODEL_FILE, Checkpoint
 from halo_forge.models.transformers.load import read_tokenizer, tokenizer_place
+from halo_forge.types import JSONObject
 
 # These keys of a configuration count the layers for multi-token prediction, which transformers does not load.
 PREDICTION_LAYERS = ("mtp_num_hidden_layers", "num_nextn_predict_layers")
+_CHANGED_BY_MERGING = ("dtype", "tie_word_embeddings", "vocab_size", *PREDICTION_LAYERS)
 _GENERATION = "generation_config.json"
 _SENTENCEPIECE = "tokenizer.model"  # llama.cpp's converter needs it
 _PROCESSOR = ("processor_config.json", "preprocessor_config.json", "video_preprocessor_config.json")
@@ -35,7 +37,8 @@ def save_model(model: Any, source: Checkpoint, directory: Path, ends: Collection
     generation = _generation_settings(model, source.base) | ({"eos_token_id": sorted(ends)} if ends else {})
     model.generation_config = transformers.GenerationConfig()
     model.save_pretrained(directory)
-    (directory / _GENERATION).write_text(json.dumps(generation, indent=2) + "\n")
+    _write(directory / _GENERATION, generation)
+    _write(directory / MODEL_FILE, _as_published(_read(directory / MODEL_FILE), _read(source.base / MODEL_FILE)))
 
     read_tokenizer(source).save_pretrained(directory)
     takes_images = getattr(model.config, "vision_config", None) is not None
@@ -45,7 +48,30 @@ def save_model(model: Any, source: Checkpoint, directory: Path, ends: Collection
                 shutil.copyfile(place / name, directory / name)
 
 
-def _generation_settings(model: Any, base: Path) -> dict[str, Any]:
+def _generation_settings(model: Any, base: Path) -> JSONObject:
     if (base / _GENERATION).is_file():
-        return dict(json.loads((base / _GENERATION).read_bytes()))
+        return _read(base / _GENERATION)
     return dict(model.generation_config.to_diff_dict())
+
+
+def _as_published(saved: JSONObject, published: JSONObject) -> JSONObject:
+    """The `published` configuration with what merging may have changed, unless `saved` is of another architecture.
+
+    transformers renames keys and values when it saves them. Other programs know only the published ones: llama.cpp's
+    converter would take Granite's renamed attention layers for Mamba.
+    """
+    if any(saved.get(key) != published.get(key) for key in ("model_type", "architectures")):
+        return saved
+    kept = {key: value for key, value in published.items() if key != "quantization_config"}
+    kept |= {key: saved[key] for key in _CHANGED_BY_MERGING if key in saved}
+    if isinstance(kept.get("text_config"), dict):
+        kept["text_config"] = _as_published(saved["text_config"], kept["text_config"])
+    return kept
+
+
+def _read(file: Path) -> JSONObject:
+    return dict(json.loads(file.read_bytes()))
+
+
+def _write(file: Path, content: JSONObject) -> None:
+    file.write_text(json.dumps(content, indent=2) + "\n")

@@ -10,7 +10,7 @@ from typing import Any
 import peft
 import torch
 
-from halo_forge.raft.resources import LOGIT_BYTES, OPTIMISER_COPIES
+from halo_forge.raft.resources import OPTIMISER_COPIES, loss_bytes
 
 _MEASURED_TOKENS = 64  # linear attention works on chunks of this length
 _SHARE = 0.5  # of the free memory; the rest is for the backward pass, and for fragmentation
@@ -22,7 +22,7 @@ def needs_checkpointing(model: Any, sequences: int, length: int, free_bytes: int
         return False
     config = model.config.get_text_config()
     needed = OPTIMISER_COPIES * sum(weights.nbytes for weights in model.parameters() if weights.requires_grad)
-    needed += sequences * length * config.vocab_size * LOGIT_BYTES
+    needed += loss_bytes(sequences * length, config.vocab_size)
     if config._attn_implementation == "eager":  # it keeps a float32 weight for each pair of tokens, twice
         needed += 8 * sequences * config.num_hidden_layers * config.num_attention_heads * length**2
     # PEFT adds an adapter to a copy of the experts. If those copies do not fit, even the measurement would not.
