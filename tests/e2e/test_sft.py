@@ -97,6 +97,7 @@ def _all_is_there(halo: CommandLine, root: Path) -> None:
     completion.verify(root)
     for name in ("adapter/adapter_model.safetensors", "final_model/model.safetensors", "training.log", "DONE.json"):
         assert (root / name).is_file()
+    assert (root / "final_model/model.safetensors").stat().st_mode == (root / "training.log").stat().st_mode
     assert not list(root.glob("tmp.*"))
     assert not (root / "cycle.json").exists()
     record = halo.json("models/sft/sft.json")

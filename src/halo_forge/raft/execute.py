@@ -247,8 +247,8 @@ def _choose_problems(spec: RaftSpec | FullSpec, listener: Listener) -> _Problems
         parts = split(trained_on.problems, spec.seed, dev=spec.dev_share, test=0.0)
         problems = _Problems((chosen, trained_on), replace(parts, test=chosen.problems), train_prompts)
     parts = problems.parts
-    refuse_overlap((*parts.train, *parts.dev), parts.test)
-    refuse_overlap(parts.train, parts.dev)
+    refuse_overlap((*parts.train, *parts.dev), parts.test, is_one_set=train_prompts is None)
+    refuse_overlap(parts.train, parts.dev, is_one_set=True)
     if isinstance(spec, FullSpec) and len(parts.test) < FEW:
         size = f"the test set has {pluralise(len(parts.test), 'problem')}"
         listener(Note(f"note: {size}; a gain is hard to tell from luck with fewer than {FEW}"))

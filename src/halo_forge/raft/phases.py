@@ -127,6 +127,8 @@ class Trainer:
             stages = [*self._stages_of(after or base), stage_id(Checkpoint(work / ADAPTER).sha256())]
             for name in (ADAPTER, FINAL_MODEL):
                 record_style(work / name, self.load_tokenizer().style, stages)
+        for weights in work.glob("*/*.safetensors"):  # the library lets only the owner read them, whatever the umask is
+            shutil.copymode(paths.log, weights)
         for name in (ADAPTER, FINAL_MODEL, FIGURES):
             shutil.rmtree(paths.root / name, ignore_errors=True)
             (work / name).replace(paths.root / name)

@@ -187,8 +187,9 @@ def training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...]
     at_once = plan.training.at_once
     bfloat16, float32 = (format_bytes(int(size)) for size in training_memory(plan.base, at_once * length))
     models, size = pluralise(disk.trainings, "trained model"), format_bytes(disk.total(disk.keep))
+    lean = " with --keep-merged chosen" if disk.keep is KeepMerged.CHOSEN else ""
     return (
         f"training needs about {bfloat16} of memory in bfloat16, or {float32} in float32, for "
         f"{pluralise(at_once, 'example')} of {length:,} tokens at once",
-        f"the disk also gets {models}, about {size} in all",
+        f"the disk also gets {models}, which take{'s' if disk.trainings == 1 else ''} about {size}{lean}",
     )

@@ -11,7 +11,7 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, BeforeValidator, model_validator
 
-from halo_forge.errors import UserError
+from halo_forge.errors import UserError, quote
 from halo_forge.raft.enums import DEFAULT_LAYERS, Control, Keep, KeepMerged, Layers
 from halo_forge.raft.teacher import Teacher, parse_teacher_options
 from halo_forge.raft.training import DEFAULT_STEPS, TrainSettings
@@ -80,8 +80,8 @@ def _layers(given: object) -> tuple[Layers, ...]:
     names = {name.strip() for name in text.split(",")}
     if "vision" in names:
         raise UserError("--layers vision: the examples have no images, so these layers cannot learn; leave it out")
-    if not names <= set(Layers):
-        raise UserError(f"--layers {text}: give some of {', '.join(Layers)}, with commas between them")
+    for unknown in sorted(names - set(Layers)):
+        raise UserError(f"--layers: {quote(unknown)} is unknown; give some of {', '.join(Layers)}, with commas")
     return tuple(kind for kind in Layers if kind in names)
 
 

@@ -123,13 +123,14 @@ def overlap(train: Iterable[Problem], test: Iterable[Problem]) -> list[tuple[str
     return found
 
 
-def refuse_overlap(train: Iterable[Problem], test: Iterable[Problem]) -> None:
-    """Raise `ProblemFileError` if a training problem is also a test problem."""
+def refuse_overlap(train: Iterable[Problem], test: Iterable[Problem], *, is_one_set: bool = False) -> None:
+    """Raise `ProblemFileError` if a training problem is also a test problem. They may be parts of one split set."""
     if found := overlap(train, test):
         ours, theirs = found[0]
+        advice = "give such problems the same 'concept'" if is_one_set else "take it out of one of the two sets"
         raise ProblemFileError(
-            f"problem {quote(ours)} to train on is {quote(theirs)} to test with, but for its numbers and names "
-            f"({len(found)} such problems); take it out of one of the two sets"
+            f"problem {quote(ours)} to train on is {quote(theirs)} to test with, except for numbers and names "
+            f"({len(found)} such problems); {advice}"
         )
 
 

@@ -151,6 +151,7 @@ def training_figures(figures: TrainFigures) -> JSONObject:
         "frozen_layers": figures.frozen,
         "end_token": figures.end_token,
         "gradient_checkpointing": figures.checkpointing,
+        "learning_rate": max(step.learning_rate for step in figures.steps),
         "sum_learning_rate": figures.sum_lr,
         "loss_start": start,
         "loss_end": end,

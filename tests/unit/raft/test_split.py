@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -131,3 +132,14 @@ def test_ids_behind_a_limit_are_unknown(tmp_path: Path) -> None:
         chosen(tmp_path, last.encode(), limit=2)
     with pytest.raises(ProblemFileError, match=r"--only .*nowhere"):
         choose_problems(RunSpec(model="m", prompts="demo", only=tmp_path / "nowhere"))
+
+
+def test_the_advice_for_variants_within_one_set_works() -> None:
+    variants = [problem(f"v{n}", f"Print {n}.", concept=f"own {n}") for n in range(6)]
+    others = [problem(word, f"Print {word}.") for word in ("apples", "pears")]
+    parts = split(variants + others, 0, dev=0.5, test=0.0)
+    with pytest.raises(ProblemFileError, match="give such problems the same 'concept'"):
+        refuse_overlap(parts.train, parts.dev, is_one_set=True)
+    parts = split([replace(one, concept="numbers") for one in variants] + others, 0, dev=0.5, test=0.0)
+    refuse_overlap(parts.train, parts.dev, is_one_set=True)
+    assert parts.dev

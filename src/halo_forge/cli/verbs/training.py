@@ -53,7 +53,11 @@ class TrainingOptions(Options):
     ] = None
     epochs: Annotated[
         float | None,
-        Option(metavar="N", help="Passes over the examples.", show_default="3, or up to 10 to reach 30 steps"),
+        Option(
+            metavar="N",
+            help="Passes over the examples, such as 2 or 0.5.",
+            show_default="3, or up to 10 to reach 30 steps",
+        ),
     ] = None
     batch_size: Annotated[
         int | None, Option(metavar="N", help="Examples in each optimiser step.", show_default="8")
@@ -82,7 +86,9 @@ class TrainingOptions(Options):
     llama_cpp: Annotated[
         str | None,
         options.path_option(
-            metavar="DIR", help="A clone of llama.cpp, if --export needs its converter.", show_default="on the PATH"
+            metavar="DIR",
+            help="A clone of llama.cpp, if --export needs its converter.",
+            show_default="its script on the PATH",
         ),
     ] = None
 

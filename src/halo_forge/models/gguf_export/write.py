@@ -105,7 +105,8 @@ def _write_checked(directory: Path, target: Path, file_type: str, tokenizer_from
 def check_supported(directory: Path, config: Any) -> None:
     """Raise `ModelError` if the model has a feature that this writer would silently convert wrongly."""
     if config.model_type not in ARCHITECTURES:
-        raise NeedsConverter(directory, f"it is a {config.model_type} model, and none of {', '.join(ARCHITECTURES)}")
+        known = ", ".join(ARCHITECTURES)
+        raise NeedsConverter(directory, f"it is a {config.model_type} model, and halo-forge writes only {known}")
     rope = config.rope_parameters.get("rope_type", "default")
     reason = None
     if config.hidden_act != "silu":
