@@ -15,7 +15,7 @@ from halo_forge.raft.enums import KeepMerged
 OPTIMISER_COPIES = 3  # of an adapter: its gradient, and AdamW's two moments
 _LOGIT_BYTES = 12  # a logit, its softmax and its gradient, in float32
 _LOGITS_AT_ONCE = 32_768  # TRL computes the loss for so much of the vocabulary at a time
-_LIBRARY_BYTES = 1.5e9  # torch and its workspaces
+_LIBRARY_BYTES = 2.5e9  # torch and its workspaces, in the training process and in its parent
 _WEIGHT_SHARE = 1.15  # the adapter with its optimiser, and the layer that is being merged
 _LAYER_VECTORS = 40  # of the model's width, for each token: the activations of the layer that is being computed
 _MOST_MERGED = 3  # with `KeepMerged.CHOSEN`: the best cycle so far, the one before the newest, and the newest

@@ -286,10 +286,7 @@ def _stages(comparison: Comparison) -> Iterator[Section]:
         return
     scores = [(row.result.name, row.pass_at_k[comparison.k]) for row in rows]
     if chart := charts.stages_chart(comparison.measure(), scores):
-        note = (
-            "In the order of training. The 95% intervals are those of each score alone; the paired differences "
-            "in the table are more precise."
-        )
+        note = "In the order of training, with 95% intervals. The table above says which differences are real."
         yield Section("stages", "Stages of training", [chart], note)
 
 

@@ -178,16 +178,22 @@ def stages_chart(title: str, scores: Sequence[tuple[str, Estimate]]) -> Markup:
     if not known:
         return Markup("")
     frame = _Frame(0.0, len(scores), _round_up(max(max(e.value or 0.0, e.high or 0.0) for *_, e in known), most=1.0))
-    # With many stages, only every second or third one gets a label. The end of a name tells stages apart.
+    # With many stages, only every second or third one gets a label.
     every = math.ceil(len(scores) / _MOST_STAGE_LABELS)
     room = _AXIS_CHARACTERS * every // len(scores)
-    ticks = [(x, name if len(name) <= room else f"…{name[1 - room :]}") for x, name, _ in known[::every]]
+    ticks = [(x, _shortened(name, room)) for x, name, _ in known[::every]]
     body = [_text(0, 12, title, "heading"), *_y_axis(frame, as_percent=True), *_x_ticks(frame, ticks, "stage")]
     path = points((frame.x(x), frame.y(e.value or 0.0)) for x, _, e in known)
     body.append(element("polyline", points=path, class_="curve r0"))
     for x, name, e in known:
         body += _with_interval(frame.x(x), frame, e, name, "r0")
     return _picture(f"{title} after each stage of training", body, _HEIGHT)
+
+
+def _shortened(name: str, room: int) -> str:
+    if len(name) <= room:
+        return name
+    return f"…{name[1 - room :]}" if "/" in name else f"{name[: room - 1]}…"  # paths differ at their ends
 
 
 def trade_off_chart(trade_off: TradeOff, names: Sequence[str], score: str) -> Markup:
