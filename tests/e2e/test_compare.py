@@ -111,16 +111,19 @@ def test_what_a_shell_finds(pair: CommandLine) -> None:
 
 
 def test_it_says_which_baseline_it_chose_and_why(halo: CommandLine) -> None:
-    files = [f"r/cycle_{number}.json" for number in (10, 9)]  # as a shell sorts them
+    files = [f"r/step_{number}.json" for number in (10, 9)]  # as a shell sorts them
     for file in files:
         write_result(halo.directory / file, [(1, 1), (1, 0)])
     assert compare(halo, *files).err == (
-        "note: the baseline is cycle_10 (r/cycle_10.json), because it was named first; --baseline chooses another\n"
+        "note: the baseline is step_10 (r/step_10.json), because it was named first; --baseline chooses another\n"
     )
     for command in ("compare", "report"):
         said = halo("benchmark", command, "r").err
-        assert "the baseline is cycle_9 (r/cycle_9.json), because its file is the first by name in the folder" in said
-    assert compare(halo, "r", "--baseline", "cycle_10").err == ""
+        assert "the baseline is step_9 (r/step_9.json), because its file is the first by name in the folder" in said
+    assert compare(halo, "r", "--baseline", "step_10").err == ""
+    for name in ("cycle_1", "sft"):
+        write_result(halo.directory / f"stages/{name}.json", [(1, 1), (1, 0)])
+    assert "the baseline is sft (stages/sft.json), because it is the earliest stage" in compare(halo, "stages").err
 
 
 def test_five_checkpoints(halo: CommandLine) -> None:
