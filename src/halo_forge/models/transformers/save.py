@@ -16,7 +16,7 @@ from halo_forge.types import JSONObject
 
 # These keys of a configuration count the layers for multi-token prediction, which transformers does not load.
 PREDICTION_LAYERS = ("mtp_num_hidden_layers", "num_nextn_predict_layers")
-_CHANGED_BY_MERGING = ("dtype", "tie_word_embeddings", "vocab_size", *PREDICTION_LAYERS)
+_CHANGED_BY_MERGING = ("tie_word_embeddings", "vocab_size", *PREDICTION_LAYERS)
 _GENERATION = "generation_config.json"
 _SENTENCEPIECE = "tokenizer.model"  # llama.cpp's converter needs it
 _PROCESSOR = ("processor_config.json", "preprocessor_config.json", "video_preprocessor_config.json")
