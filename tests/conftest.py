@@ -14,6 +14,7 @@ from support.fixtures_models import (
     llama_server,
     model_directory,
     model_path,
+    one_thread,
     small_directory,
     small_file,
     small_server,
@@ -27,8 +28,8 @@ wait_briefly()  # before torch is loaded: several workers share the processors
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # commands are started by the hundred: to compile them once will do
 
 __all__ = [
-    "judges", "llama_server", "model_directory", "model_path", "sandbox", "small_directory", "small_file",
-    "small_server", "thinking_directory", "thinking_file",
+    "judges", "llama_server", "model_directory", "model_path", "one_thread", "sandbox", "small_directory",
+    "small_file", "small_server", "thinking_directory", "thinking_file",
 ]  # fmt: skip
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import threading
-from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
@@ -34,7 +33,10 @@ from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sampl
 from support.converter import llama_cpp_folder
 from support.families import FAMILIES, write_family
 
-pytestmark = pytest.mark.filterwarnings("ignore")  # four libraries warn of each other
+pytestmark = [
+    pytest.mark.filterwarnings("ignore"),  # four libraries warn of each other
+    pytest.mark.usefixtures("one_thread"),
+]
 
 PAGE = Path(__file__).parents[2] / "docs/reference/architectures.md"
 IN_CI = ("Qwen3-Coder-Next", "Gemma 4 with experts")  # experts, recurrent layers, windows and images between them
@@ -43,15 +45,6 @@ GREEDY = SamplingSettings(temperature=0.0, max_tokens=24)
 BY_HEART = TrainSettings(batch=1, epochs=30, steps=0, learning_rate=1e-2, bf16=False)
 ONE_STEP = replace(BY_HEART, epochs=1)
 NEVER = threading.Event()
-
-
-@pytest.fixture(autouse=True, scope="module")
-def one_thread() -> Iterator[None]:
-    """Small sums: waiting for each other would take longer."""
-    before = torch.get_num_threads()
-    torch.set_num_threads(1)
-    yield
-    torch.set_num_threads(before)
 
 
 def table() -> dict[str, dict[str, str]]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import shutil
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import replace
 from importlib.resources import files
@@ -63,7 +63,10 @@ from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.raft.train import lora_trainer as train
 from support.small_models import ARCHITECTURES, GREEDY, samples_of, small_model
 
-pytestmark = pytest.mark.filterwarnings("ignore")  # four libraries warn of each other
+pytestmark = [
+    pytest.mark.filterwarnings("ignore"),  # four libraries warn of each other
+    pytest.mark.usefixtures("one_thread"),
+]
 
 END = 2  # of an answer and of a padded row, of the small models and of the real one
 EXAMPLES = [Example(tuple(range(50, 70 + 3 * i)), (100 + i, 200, 300 + i, END), f"p/{i}", 1, i) for i in range(3)]
@@ -71,15 +74,6 @@ SETTINGS = TrainSettings(batch=1, micro_batch=1, bf16=False)
 ONE_PASS = replace(SETTINGS, epochs=1, steps=0)
 ASK = Problem("p", "Say hello.", Language.PYTHON)
 FEW_LAYERS = 2  # a layer costs as much time as any, however narrow it is
-
-
-@pytest.fixture(autouse=True, scope="module")
-def one_thread() -> Iterator[None]:
-    """Small sums: waiting for each other would take longer."""
-    before = torch.get_num_threads()
-    torch.set_num_threads(1)
-    yield
-    torch.set_num_threads(before)
 
 
 @pytest.fixture(scope="module")

@@ -145,3 +145,14 @@ def small_directory(model_directory: Path, tmp_path_factory: pytest.TempPathFact
     for file in ("chat_template.jinja", "generation_config.json"):
         shutil.copy(words / file, place)
     return place
+
+
+@pytest.fixture(scope="module")
+def one_thread() -> Iterator[None]:
+    """Let torch use one thread. With small models, waiting for each other would take longer."""
+    import torch
+
+    before = torch.get_num_threads()
+    torch.set_num_threads(1)
+    yield
+    torch.set_num_threads(before)

@@ -30,7 +30,7 @@ from halo_forge.raft.trial import check_enough_steps, disk_needs
 from halo_forge.runs.dry_run import with_downloads
 from halo_forge.runs.inputs import refuse_untrainable
 from halo_forge.runs.outputs import check_writable
-from halo_forge.runs.planning import Workload
+from halo_forge.runs.planning import BYTES_PER_TOKEN, Workload
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.solvers.prompts import longest_prompt
@@ -39,7 +39,6 @@ from halo_forge.store.resume import StoredProgress, peek
 from halo_forge.types import Problem
 
 _UNOPENED = EnginePlan("auto")
-_BYTES_PER_TOKEN = 3
 
 
 def preview(
@@ -183,7 +182,7 @@ def training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...]
     if not disk.trainings:
         return ()
     sampling = student_sampling(plan)
-    length = longest_prompt(parts.train, sampling) // _BYTES_PER_TOKEN + sampling.max_tokens
+    length = longest_prompt(parts.train, sampling) // BYTES_PER_TOKEN + sampling.max_tokens
     at_once = plan.training.at_once
     bfloat16, float32 = (format_bytes(int(size)) for size in training_memory(plan.base, at_once * length))
     models, size = pluralise(disk.trainings, "trained model"), format_bytes(disk.total(disk.keep))

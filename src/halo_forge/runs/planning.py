@@ -27,7 +27,7 @@ from halo_forge.types import Problem
 from halo_forge.usage import Usage
 from halo_forge.verifiers import feedback
 
-_BYTES_PER_TOKEN = 3  # of code; prose has more
+BYTES_PER_TOKEN = 3  # of code; prose has more
 _TEMPLATE_TOKENS = 30  # what a typical chat template adds, with its default system prompt
 _ANSWER_ROOM = 1.5  # an answer may be longer than the reference, and may explain itself
 _STORED_PER_SAMPLE, _STORED_PER_TOKEN = 2_000, 10  # bytes: a verdict, and a token's text and id
@@ -111,7 +111,7 @@ class Workload:
         """The most that each try of each problem can take, which it does if every answer is long and wrong."""
         for problem, prompt in zip(self.problems, prompts, strict=True):
             answer = self.sampling.of(problem).max_total_tokens
-            turn = answer + feedback.MAX_BYTES // _BYTES_PER_TOKEN
+            turn = answer + feedback.MAX_BYTES // BYTES_PER_TOKEN
             for number in range(1, self.spec.most_tries + 1):
                 left = max(0, self.spec.samples_each - settled[problem.id, number])
                 if left and callable(self.spec.model):  # no token limit reaches a function
@@ -172,7 +172,7 @@ class Workload:
 
 def estimated_tokens(text: str) -> int:
     """Roughly how many tokens a text has."""
-    return math.ceil(len(text.encode("utf-8", "surrogatepass")) / _BYTES_PER_TOKEN)
+    return math.ceil(len(text.encode("utf-8", "surrogatepass")) / BYTES_PER_TOKEN)
 
 
 def suitable_max_tokens(longest_reference: int) -> int:

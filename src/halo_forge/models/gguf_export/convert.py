@@ -46,13 +46,13 @@ def write_gguf(
     Raises:
         ModelError: the model cannot be converted, a program is missing, or the disk is too small.
     """
-    from halo_forge.models.transformers.load import quantization_of, read_config, stored_dtype
+    from halo_forge.models.transformers.load import quantization_of, read_config, stored_dtype_name
 
     config = read_config(weights)
     is_plain = not weights.adapters and quantization_of(config) is None and any(weights.base.glob("*.safetensors"))
     quantizes = needs_quantizer(quantization, imatrix)
     _check_room(target.parent, weight_bytes(weights.base) * (1 + (not is_plain) + quantizes / 2))
-    dtype = str(stored_dtype(config)).removeprefix("torch.")
+    dtype = stored_dtype_name(config)
     file_type = _LOSSLESS.get(dtype, "f32") if quantizes else quantization.lower()
     with files.store_errors(target), tempfile.TemporaryDirectory(prefix=".export-", dir=target.parent) as name:
         directory, file = weights.base, Path(name, "converted.gguf")

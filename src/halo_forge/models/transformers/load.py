@@ -154,13 +154,23 @@ def choose_dtype(config: Any, weights: Checkpoint, device: str) -> str:
     to be correct, if that takes at most half of the memory, and bfloat16 otherwise.
     """
     if device != "cpu":
-        return str(stored_dtype(config)).removeprefix("torch.")
+        return stored_dtype_name(config)
     return "float32" if float32_bytes(weights, config) <= _MEMORY_SHARE * free_memory("cpu") else "bfloat16"
 
 
 def stored_dtype(config: Any) -> Any:
     """The type of the weights, or the one to calculate in if they are quantised."""
     return getattr(torch, str(_setting(config, "dtype") or "float32").removeprefix("torch."))
+
+
+def stored_dtype_name(config: Any) -> str:
+    """The name of `stored_dtype`, as `load` takes it."""
+    return str(stored_dtype(config)).removeprefix("torch.")
+
+
+def takes_images(config: Any) -> bool:
+    """Whether the model has vision layers besides its language model."""
+    return getattr(config, "vision_config", None) is not None
 
 
 def float32_bytes(weights: Checkpoint, config: Any) -> float:

@@ -11,7 +11,7 @@ from typing import Any
 import transformers
 
 from halo_forge.models.directories import MODEL_FILE, Checkpoint
-from halo_forge.models.transformers.load import read_tokenizer, tokenizer_place
+from halo_forge.models.transformers.load import read_tokenizer, takes_images, tokenizer_place
 from halo_forge.types import JSONObject
 
 # These keys of a configuration count the layers for multi-token prediction, which transformers does not load.
@@ -41,8 +41,7 @@ def save_model(model: Any, source: Checkpoint, directory: Path, ends: Collection
     _write(directory / MODEL_FILE, _as_published(_read(directory / MODEL_FILE), _read(source.base / MODEL_FILE)))
 
     read_tokenizer(source).save_pretrained(directory)
-    takes_images = getattr(model.config, "vision_config", None) is not None
-    for name in (_SENTENCEPIECE, *(_PROCESSOR if takes_images else ())):
+    for name in (_SENTENCEPIECE, *(_PROCESSOR if takes_images(model.config) else ())):
         for place in (source.base, tokenizer_place(source)):
             if (place / name).is_file():
                 shutil.copyfile(place / name, directory / name)

@@ -48,6 +48,7 @@ from halo_forge.models.transformers.load import (
     quantization_of,
     read_config,
     read_prompt_tokenizer,
+    takes_images,
     tokenizer_place,
 )
 from halo_forge.models.vllm.process import END_S, VllmProcess, engine_options, options_that_fit, shown
@@ -100,7 +101,7 @@ class VllmEngine:
             **_device_arguments(device, longest, given),
             **_adapter_arguments(weights, config),
             # vLLM would need the processor's files, and would hold memory for images that never come.
-            **({} if getattr(config, "vision_config", None) is None else {"language_model_only": True}),
+            **({"language_model_only": True} if takes_images(config) else {}),
             **given,
         }
         self._adapter = str(weights.top) if weights.adapters else None

@@ -17,6 +17,7 @@ import torch
 from transformers.pytorch_utils import Conv1D
 
 from halo_forge.errors import TrainingError
+from halo_forge.models.transformers.load import takes_images
 from halo_forge.raft.enums import Layers
 from halo_forge.raft.training import TrainSettings
 
@@ -87,7 +88,7 @@ def with_new_adapter(base: Any, settings: TrainSettings) -> AdaptedModel:
 
     counts = Counter(target.kind for target in chosen)
     frozen = [kind.value for kind in present if kind not in counts]
-    if getattr(base.config, "vision_config", None) is not None:
+    if takes_images(base.config):
         frozen.append(_VISION)
     return AdaptedModel(model, {kind.value: counts[kind] for kind in present if kind in counts}, frozen)
 

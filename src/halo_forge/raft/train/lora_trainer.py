@@ -43,6 +43,7 @@ from halo_forge.models.transformers.load import (
     read_ends,
     read_tokenizer,
     stored_dtype,
+    stored_dtype_name,
 )
 from halo_forge.models.transformers.save import save_model
 from halo_forge.raft.checkpoints import Checkpoint, Checkpoints, interval
@@ -266,7 +267,7 @@ class LoraTrainer:
         if self.device != "cpu":
             torch.cuda.empty_cache()
         free = self._free_memory()
-        stored = _name_of(stored_dtype(self.config))
+        stored = stored_dtype_name(self.config)
         if size > free and stored == "float32":  # only the machine's own memory may have room for that
             base = load(self.weights, "cpu", stored)
         else:
@@ -276,11 +277,7 @@ class LoraTrainer:
     def load_saved(self) -> None:
         """Raise `ModelError` if the merged weights cannot be loaded as they were saved."""
         gc.collect()
-        load(resolve(self.job.place / FINAL_MODEL, fetch), self.device, _name_of(stored_dtype(self.config)))
-
-
-def _name_of(dtype: Any) -> str:
-    return str(dtype).removeprefix("torch.")
+        load(resolve(self.job.place / FINAL_MODEL, fetch), self.device, stored_dtype_name(self.config))
 
 
 def _balancing_option(*, routers_learn: bool) -> dict[str, float]:
