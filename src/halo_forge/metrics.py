@@ -22,9 +22,9 @@ from __future__ import annotations
 
 import math
 import re
-from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections import Counter, defaultdict
+from collections.abc import Callable, Hashable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from operator import index
 
@@ -47,8 +47,11 @@ __all__ = [
 
 _ROUNDS_TO_ONE = 40  # exp(-40) < 2**-54: 1 minus less than that is 1.0
 _ROUNDS_TO_ZERO = 746  # exp(-746) < 2**-1075: below half of the smallest float
+_ROUNDING = 1e-20  # a sum of squares below this is made of rounding errors
 _EXACT_TERMS = 10_000  # longer products are summed as logarithms, because exact integers would take seconds
 _EXACT_SAMPLES = 2_000  # up to this n, sums over many binomials use exact integers
+
+Groups = Sequence[Hashable]
 
 
 # One problem
@@ -143,7 +146,7 @@ def within_variance(n: int, c: int, k: int) -> float | None:
 # Many problems
 
 
-def mean_pass_at_k(counts: Sequence[tuple[int, int]], k: int) -> Estimate:
+def mean_pass_at_k(counts: Sequence[tuple[int, int]], k: int, groups: Groups | None = None) -> Estimate:
     """Mean of `pass_at_k` over the problems, with the 95% interval for new problems of the same kind.
 
     Every problem has the same weight, whatever its n. For n up to 2,000 the value is the float nearest to the exact
@@ -159,15 +162,21 @@ def mean_pass_at_k(counts: Sequence[tuple[int, int]], k: int) -> Estimate:
     may be of a kind that was not drawn. So the interval includes at least ``x(1-u)`` to ``x + u(1-x)``, where that kind
     always fails or always passes. With one sample for each problem, Wilson's interval is always that wide.
 
+    Args:
+        groups: each problem's group, if the problems of one group count as one observation. P is then the number of
+            groups, and ``s2`` the cluster-robust variance of `mean_rate`, with a group in place of a problem.
+
     Returns:
         The estimate. Its value and interval are ``None`` if there are no problems or any problem has n < k: pass@k is
         then undefined, and a mean over the remaining problems would be biased. With a single problem the interval is
         ``None``, because nothing is known about how problems differ.
     """
-    return mean_of(counts, k, pass_at_k)
+    return mean_of(counts, k, pass_at_k, groups)
 
 
-def mean_of(counts: Sequence[tuple[int, int]], k: int, metric: Callable[[int, int, int], float]) -> Estimate:
+def mean_of(
+    counts: Sequence[tuple[int, int]], k: int, metric: Callable[[int, int, int], float], groups: Groups | None = None
+) -> Estimate:
     """Mean of ``metric(n, c, k)`` over the problems, with the interval of `mean_pass_at_k`.
 
     It is undefined, and raises errors, in the same cases as `mean_pass_at_k`.
@@ -179,6 +188,10 @@ def mean_of(counts: Sequence[tuple[int, int]], k: int, metric: Callable[[int, in
         return Estimate(None, None, None, problems, samples)
     values = {pair: metric(*pair, k) for pair in pairs}
     mean = _mean(pairs, values, k) if metric is pass_at_k else _float_mean(pairs, values)
+    max_size = problems * min(n for n, _ in pairs)
+    if groups is not None:
+        parts = [(1, values[n, c]) for n, c in counts]
+        return _of_groups(Estimate(mean, None, None, problems, samples), parts, groups, max_size)
     if problems == 1:
         return Estimate(mean, None, None, problems, samples)
     if len(set(values.values())) == 1:
@@ -186,7 +199,6 @@ def mean_of(counts: Sequence[tuple[int, int]], k: int, metric: Callable[[int, in
     else:
         squares = math.fsum(times * (values[pair] - mean) ** 2 for pair, times in pairs.items())
         variance = squares / (problems - 1) / problems
-    max_size = problems * min(n for n, _ in pairs)
     return _estimate(mean, variance, problems, max_size, samples)
 
 
@@ -211,7 +223,7 @@ def rerun_standard_error(counts: Sequence[tuple[int, int]], k: int) -> float | N
     return math.sqrt(math.fsum(variances)) / pairs.total()
 
 
-def mean_rate(counts: Sequence[tuple[int, int]]) -> Estimate:
+def mean_rate(counts: Sequence[tuple[int, int]], groups: Groups | None = None) -> Estimate:
     """Share of all samples that have a property (for example, that compile), with its 95% interval.
 
     The value is pooled, exactly ``p = sum(c) / sum(n)``, so a problem with more samples has more weight. The interval
@@ -226,6 +238,7 @@ def mean_rate(counts: Sequence[tuple[int, int]]) -> Estimate:
 
     Args:
         counts: (n, c) of each problem: n samples, c of them with the property. Problems with n == 0 are ignored.
+        groups: see `mean_pass_at_k`.
 
     Returns:
         The estimate. Its ``problems`` counts those with at least one sample. Without samples, value and interval are
@@ -239,6 +252,8 @@ def mean_rate(counts: Sequence[tuple[int, int]]) -> Estimate:
         return Estimate(None, None, None, 0, 0)
     hits = sum(c * times for (_, c), times in pairs.items())
     rate = hits / samples
+    if groups is not None:
+        return _of_groups(Estimate(rate, None, None, problems, samples), counts, groups, samples)
     if problems == 1:
         return Estimate(rate, None, None, problems, samples)
     # Exact integers until the last step: sum((c_i - p*n_i)**2) times samples**2.
@@ -272,6 +287,21 @@ def wilson_interval(rate: float, size: float, quantile: float) -> tuple[float, f
 
 
 # Helpers
+
+
+def _of_groups(mean: Estimate, parts: Sequence[tuple[int, float]], groups: Groups, max_size: int) -> Estimate:
+    """`mean` with the interval for new groups. `parts` has each problem's weight, and its share of the weighted sum."""
+    assert mean.value is not None
+    deviations: dict[Hashable, float] = defaultdict(float)
+    for (weight, amount), group in zip(parts, groups, strict=True):
+        if weight:
+            deviations[group] += amount - mean.value * weight
+    count, total = len(deviations), sum(weight for weight, _ in parts)
+    if count == 1:
+        return mean
+    squares = math.fsum(deviation**2 for deviation in deviations.values())
+    variance = 0.0 if squares < _ROUNDING else count / (count - 1) * squares / total**2
+    return replace(_estimate(mean.value, variance, count, max_size, mean.samples), problems=mean.problems)
 
 
 def _estimate(rate: float, variance: float, problems: int, max_size: int, samples: int) -> Estimate:
@@ -383,9 +413,9 @@ class Metric:
                 return make(*found.groups())
         raise ValueError(f"{text!r} is not a metric")
 
-    def mean(self, counts: Sequence[tuple[int, int]]) -> Estimate:
+    def mean(self, counts: Sequence[tuple[int, int]], groups: Groups | None = None) -> Estimate:
         """Mean over problems given as (n, c), with an interval; undefined if any has n < k."""
-        return mean_of(counts, self.k, self.of_problem)
+        return mean_of(counts, self.k, self.of_problem, groups)
 
 
 def _pass_hat(k: str) -> Metric:

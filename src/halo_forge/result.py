@@ -11,6 +11,7 @@ here. To add a key, add a field here.
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable
 from dataclasses import replace
 from enum import StrEnum
 from typing import Annotated, Any, Literal, Self
@@ -141,6 +142,19 @@ class TokenCount(_ResultModel):
     """completion tokens that belong to thinking"""
     thinking_cut: Count = 0
     """samples that ended, for any reason, before their thinking did and so have no answer"""
+    estimated: Count = _omitted_if_empty(0)
+    """samples whose tokens, and so their cost, are estimates, because their stream was closed"""
+
+
+class AfterCode(_ResultModel):
+    """What --stop-after-code would have done to the answers of a run without it."""
+
+    samples: Count = 0
+    """answers that go on after their first complete program"""
+    tokens: Count = 0
+    """an estimate of the tokens after those programs"""
+    other_programs: Count = 0
+    """samples whose judged program would have been another one"""
 
 
 class LaterTry(_ResultModel):
@@ -231,7 +245,9 @@ class Timing(_ResultModel):
     generation_time: Amount | None = None
     """null if the samples came from a file"""
     verification_time: Amount | None = None
-    """from the first to the last verdict"""
+    """the time in which at least one sample was being judged"""
+    verification_span: Amount | None = _omitted_if_none()
+    """from the start of the first judging to the last verdict, including the waits for the model"""
     load_time: Amount | None = _omitted_if_none()
     """starting the engine and loading the model, which is in no other figure; only if halo-forge loaded one"""
 
@@ -314,6 +330,8 @@ class Intervals(_ResultModel):
     """95% intervals: what the model may reach on other problems of this kind."""
 
     level: float = 0.95
+    groups: Count | None = _omitted_if_none()
+    """the number of independent observations; only if the problems of a group count as one here too"""
     pass_rate: Bounds | None = None
     compile_rate: Bounds | None = None
     bad_edit_rate: Bounds | None = None
@@ -407,6 +425,8 @@ class Result(_ResultModel):
     swe_bench: SweBenchCount | None = _omitted_if_none()
     """the official rate, if the problems are instances of SWE-bench"""
     tokens: TokenCount = TokenCount()
+    after_code: AfterCode | None = _omitted_if_none()
+    """only if --stop-after-code would have shortened an answer"""
     cost: Cost | None = None
     """null if no prices were given"""
     hardware: Hardware | None = None
@@ -455,6 +475,12 @@ class Result(_ResultModel):
     def _estimate(self, rate: float | None, bounds: Bounds | None) -> Estimate:
         low, high = (None, None) if bounds is None else bounds
         return Estimate(rate, low, high, 0 if self.total is None else self.total, 0)
+
+    def groups_of(self, names: Iterable[str]) -> list[str] | None:
+        """The group of each of these problems, for the intervals of a rate; ``None`` if each counts by itself."""
+        if self.intervals.groups is None or self.problems is None:
+            return None
+        return [self.problems[name].group or name for name in names]
 
     @property
     def most_tries(self) -> int:

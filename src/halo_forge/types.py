@@ -94,6 +94,7 @@ class FinishReason(StrEnum):
     """Why a model stopped generating."""
 
     STOP = "stop"  # the model ended its answer, or reached a stop sequence
+    CODE = "code"  # ``--stop-after-code`` ended the answer after its program
     LENGTH = "length"  # the token limit was reached
     CONTEXT = "context"  # the prompt did not fit, so nothing was generated
     FILTERED = "content_filter"  # a hosted server cut or withheld the answer
@@ -109,6 +110,7 @@ class Anomaly(StrEnum):
     PROMPT_CUT = "prompt_cut"  # the server dropped a part of the prompt to fit its context
     CONTEXT_FULL = "context_full"  # the server's context ended the answer before the token limit did
     THOUGHT_ANYWAY = "thought_anyway"  # the model thought although thinking was switched off
+    TOKENS_ESTIMATED = "tokens_estimated"  # the stream was closed before the server had sent its token counts
 
 
 class Outcome(StrEnum):
@@ -327,6 +329,10 @@ class Problem:
             is smaller for the commit's ancestors.
         own_work: the `work` of any other kind of task. Only the released kinds have fields of their own.
         prompt_seems_code: whether the prompt is plainly the start of the program, although its file does not say so.
+        group: problems of one group count as one observation in intervals and comparisons.
+        shared_characters: the length of the start of `prompt` that other problems have too.
+        prompt_tokens: the length of a prompt that is long on purpose. A model whose context is too short for it does
+            not fail; the problem is left out.
     """
 
     id: str
@@ -365,6 +371,9 @@ class Problem:
     metadata: Mapping[str, str | int] = field(default_factory=dict, compare=False)
     own_work: Work | None = None
     prompt_seems_code: bool = False
+    group: str | None = None
+    shared_characters: int = 0
+    prompt_tokens: int | None = None
 
     @property
     def prompt_starts_program(self) -> bool:
@@ -438,7 +447,8 @@ class Problem:
         verdict. `fault` is left out because it contains the file's name, and `texts` because the prompt repeats them.
         `history` is left out because it belongs to one sample and does not make this a different problem.
         The output limit is left out because Kattis packages had their hashes before that limit was read, and
-        `prompt_seems_code` for the same reason.
+        `prompt_seems_code` for the same reason. `group`, `shared_characters` and `prompt_tokens` only describe
+        the prompt.
         """
         comparison = _pick(self.comparison, "match", "tolerance")
         if not self.comparison.case_sensitive:

@@ -20,3 +20,9 @@ def format_bytes(size: float) -> str:
 def without_spaces(text: AnyStr) -> AnyStr:
     """The text without any white space, so that code can be found however it is formatted."""
     return text[:0].join(text.split())
+
+
+def natural_order(name: str) -> list[str | tuple[int, str]]:
+    """A sort key that puts ``500 tokens`` before ``1000 tokens``."""
+    parts = re.split("([0-9]+)", name)  # numbers are at the odd positions
+    return [(len(part.lstrip("0")), part.lstrip("0")) if at % 2 else part for at, part in enumerate(parts)]

@@ -239,6 +239,9 @@ class SamplingOptions(Options):
     stop: Annotated[
         list[str] | None, Option(metavar="TEXT", help="A stop sequence for completions, never for chat; repeatable.")
     ] = None
+    stop_after_code: Annotated[
+        bool, Option("--stop-after-code", help="End a chat answer after its first complete program, to save tokens.")
+    ] = False
     few_shot: Annotated[
         str | None,
         path_option(

@@ -8,6 +8,7 @@ from dataclasses import replace
 from itertools import combinations
 from typing import TypeVar
 
+from halo_forge._util.text import natural_order
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.power import differing, fewest_differing, power
@@ -22,7 +23,7 @@ from halo_forge.comparison.statistics import (
 )
 from halo_forge.comparison.types import Category, Change, Comparison, Direction, Pair, Row, measure_name
 from halo_forge.errors import quote_path
-from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate, pass_at_k, rerun_standard_error
+from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, pass_at_k, rerun_standard_error
 from halo_forge.result import ProblemCount, Result
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.revisions import other_revision
@@ -153,16 +154,17 @@ def _row(result: Result, names: Sequence[str], ks: Sequence[int], metrics: Seque
         )
     chosen = [result.problems[name] for name in names]
     counts = [(problem.n, problem.c) for problem in chosen]
+    groups = result.groups_of(names)
     return Row(
         result=result,
         total=len(chosen),
         solved=sum(problem.c > 0 for problem in chosen),
         samples=sum(problem.n for problem in chosen),
         pass_rate=_pass_rate(result) if len(chosen) == result.total else Estimate(None, None, None, len(chosen), 0),
-        pass_at_k={k: mean_pass_at_k(counts, k) for k in ks},
+        pass_at_k={k: mean_pass_at_k(counts, k, groups) for k in ks},
         rerun_se={k: rerun_standard_error(counts, k) for k in ks},
-        metrics={metric.name: metric.mean(counts) for metric in metrics},
-        compile_rate=_compile_rate(result, chosen),
+        metrics={metric.name: metric.mean(counts, groups) for metric in metrics},
+        compile_rate=_compile_rate(result, chosen, groups),
         caveats=caveats_of(result),
     )
 
@@ -201,20 +203,22 @@ def _with_other_try(row: Row, names: Sequence[str], tries: int) -> Row:
     if isinstance(row.result, AfterTries):
         tries, row = 1, replace(row, samples=sum(problems[name].n for name in names))
     counts = counts_after(problems, tries)
-    rate = mean_pass_at_k([counts[name] for name in names] if counts else [], 1)
+    rate = mean_pass_at_k([counts[name] for name in names] if counts else [], 1, row.result.groups_of(names))
     return replace(row, metrics={measure_name(1, tries): rate, **row.metrics})
 
 
 def _pass_rate(result: Result) -> Estimate:
     if result.total is None or result.passed is None or result.passed > result.total:
         return Estimate(None, None, None, 0, 0)
+    if result.intervals.groups is not None:  # the file does not say which problems' first samples passed
+        return replace(result.rates["pass_rate"], samples=result.total)
     return mean_pass_at_k([(1, 1)] * result.passed + [(1, 0)] * (result.total - result.passed), 1)
 
 
-def _compile_rate(result: Result, chosen: Sequence[ProblemCount]) -> Estimate:
+def _compile_rate(result: Result, chosen: Sequence[ProblemCount], groups: Groups | None) -> Estimate:
     counts = [(problem.n, problem.compiled) for problem in chosen if problem.compiled is not None]
     if len(counts) == len(chosen):
-        return mean_rate(counts)
+        return mean_rate(counts, groups)
     whole = result.problems is not None and len(chosen) == len(result.problems)
     return result.rates["compile_rate"] if whole else Estimate(None, None, None, len(chosen), 0)
 
@@ -362,9 +366,14 @@ def _categories(results: Sequence[Result], names: Sequence[str], k: int) -> tupl
             category,
             len(members),
             {
-                who: mean_pass_at_k([(problems[name].n, problems[name].c) for name in members], k)
-                for who, problems in known.items()
+                result.name: mean_pass_at_k(
+                    [(result.problems[name].n, result.problems[name].c) for name in members],
+                    k,
+                    result.groups_of(members),
+                )
+                for result in results
+                if result.problems is not None
             },
         )
-        for category, members in sorted(groups.items())
+        for category, members in sorted(groups.items(), key=lambda group: natural_order(group[0]))
     )

@@ -61,12 +61,14 @@ def remarks(results: Sequence[Result]) -> list[str]:
         *_protocols(results),
         *_prompt_revisions(results),
         *_prompts_in_effect(results),
+        *_stops_after_code(results),
         *_tries(results),
         *_agents(results),
         *(line for result in results for line in _unchecked(result, _decisive(results))),
         *_settings(results, _free_settings(results)),
         *_sandboxes(results),
         *_energies(results),
+        *(f"{one.path}: its tokens and its cost are estimates" for one in results if one.tokens.estimated),
     ]
 
 
@@ -80,6 +82,7 @@ def setting_differences(results: Sequence[Result]) -> list[str]:
         *_revisions(results),
         *_prompt_revisions(results),
         *_prompts_in_effect(results),
+        *_stops_after_code(results),
     ]
 
 
@@ -197,6 +200,14 @@ def _prompts_in_effect(results: Sequence[Result]) -> Iterator[str]:
     if len(set(thinking.values())) > 1:
         found = _values_by_file("WARNING: measured with and without thinking", thinking)
         yield f"{found}; to leave that out of the difference, give --thinking"
+
+
+def _stops_after_code(results: Sequence[Result]) -> Iterator[str]:
+    """Yield a warning if only some of the models could correct their first program."""
+    sampled = [result for result in results if "sampling" in result.run]
+    stops = {result.path: "on" if result.setting("sampling", "stop_after_code") else "off" for result in sampled}
+    if len(set(stops.values())) > 1:
+        yield _values_by_file("WARNING: measured with and without --stop-after-code", stops)
 
 
 def _agents(results: Sequence[Result]) -> Iterator[str]:

@@ -166,4 +166,4 @@ class StoredResult:
         random.Random(f"{self.seed}\0{name}".encode("utf-8", "surrogatepass")).shuffle(order)
         drawn = order[:samples]
         passed = sum(number < count.c for number in drawn)  # a result has only counts, so the first `c` are the passes
-        return ProblemCount(n=len(drawn), c=passed, hash=count.hash, category=count.category)
+        return ProblemCount(n=len(drawn), c=passed, hash=count.hash, category=count.category, group=count.group)

@@ -14,7 +14,7 @@ import gc
 import hashlib
 import os
 import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field, replace
 from itertools import islice
@@ -99,6 +99,7 @@ class SamplingSettings:
     reuses_prompts: bool = False
     offers_tools: bool = False  # whether prompts will have tools, so that an engine can check its chat template early
     prompt_revision: int = PROMPT_REVISION  # see docs/reference/prompts.md
+    stop_after_code: bool | None = None  # whether a chat answer ends after its first complete program
 
     def __post_init__(self) -> None:
         for name, neutral in OFF.items():  # so that two ways to say "off" are the same run
@@ -335,6 +336,12 @@ def split_requests(requests: Iterable[_AnyRequest], size: Callable[[], int]) -> 
             count = min(size(), request.count - start)
             yield replace(request, first_index=request.first_index + start, count=count)
             start += count
+
+
+def common_length(one: Sequence[int], other: Sequence[int]) -> int:
+    """The number of tokens with which two texts both start."""
+    differing = (at for at, pair in enumerate(zip(one, other, strict=False)) if pair[0] != pair[1])
+    return next(differing, min(len(one), len(other)))
 
 
 def wait_briefly() -> None:

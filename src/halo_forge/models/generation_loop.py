@@ -58,7 +58,10 @@ class Decoder(Protocol):
         """Limit on the tokens of prompt and answer together."""
 
     def prefill(self, tokens: list[int]) -> Any:
-        """Process a single prompt. The result can be placed in slots until the next call."""
+        """Process a single prompt, apart from a long start that the last one had too.
+
+        The result can be placed in slots until the next call.
+        """
 
     def slots(self, prompt: Any) -> Slots:
         """Allocate KV cache slots for as many sequences as run fast and fit into memory, for prompts like this one."""
@@ -217,13 +220,15 @@ class _GenerationLoop:
                 running[slot] = last
 
     def _finished_sample(self, sequence: _Sequence) -> Reply | None:
-        """The `Reply` for `sequence` if it has reached EOS, a stop sequence or a token limit; else ``None``."""
+        """The `Reply` for `sequence` if it has reached its end, a stop or a token limit; else ``None``."""
         tokenizer, prompt, answer = self._tokenizer, sequence.prompt, sequence.answer
         reason = FinishReason.STOP
         if answer[-1] in tokenizer.eos_token_ids:
             text = tokenizer.decode(prompt, answer[:-1])
         elif sequence.stops and (cut := tokenizer.cut_at_stop(prompt, answer, sequence.stops)) is not None:
             text = cut
+        elif (cut := tokenizer.cut_after_code(sequence.request.prompt, prompt, answer)) is not None:
+            text, reason = cut, FinishReason.CODE
         elif len(answer) >= sequence.settings.max_total_tokens or sequence.position + 1 >= self._decoder.context:
             text, reason = tokenizer.decode(prompt, answer), FinishReason.LENGTH
         else:

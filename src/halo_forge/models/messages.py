@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from halo_forge import former
+from halo_forge.answers.extract.ending import ProgramEnd
 from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, SamplingOverrides
 from halo_forge.usage import HasUsage
 
@@ -113,6 +114,9 @@ class Prompt:
             keeps refusing such a prompt, the reply has `FinishReason.REFUSED`, and is not an error.
         ends_before_code: whether `text` ends with white space that leads to a word or to an indented line. An engine
             may then leave that white space to the model; see `halo_forge.models.token_healing`.
+        program_end: cuts a chat answer after its program; ``None`` lets the model end it.
+        own_part: the text of the prompt that follows a long start which other prompts have too, such as a source file
+            or solved examples; empty if there is no such start.
     """
 
     id: str
@@ -126,6 +130,8 @@ class Prompt:
     lane: int | None = None
     in_conversation: bool = False
     ends_before_code: bool = False
+    program_end: ProgramEnd | None = field(default=None, compare=False)
+    own_part: str = ""
 
     @property
     def answer_start(self) -> str:
@@ -145,6 +151,14 @@ class Prompt:
     def stop(self, style: PromptStyle) -> tuple[str, ...]:
         """The strings at which an answer is cut."""
         return self.chat_stop if style is PromptStyle.CHAT else self.completion_stop
+
+    def ending(self, style: PromptStyle) -> ProgramEnd | None:
+        """The `program_end`, if it applies. A completion ends at its stop sequences instead."""
+        return self.program_end if style is PromptStyle.CHAT else None
+
+    def shared_start(self, text: str | None = None) -> str:
+        """The start that other prompts have too, of `text` or else of the completion prompt; it may be empty."""
+        return (self.text if text is None else text).rpartition(self.own_part)[0] if self.own_part else ""
 
     def message_dicts(self, *, encode_arguments: bool = True) -> list[JSONObject]:
         """The messages as dicts; see `Message.as_dict`."""

@@ -9,6 +9,7 @@ from functools import cached_property, partial
 from typing import Any
 
 from halo_forge import thinking
+from halo_forge.answers.extract.ending import FENCE_AND_LINE_BREAK
 from halo_forge.errors import ModelError, TemplateRefused, first_line
 from halo_forge.models import prompting, token_healing
 from halo_forge.models.base import SamplingSettings
@@ -288,6 +289,14 @@ class PromptTokenizer:
         if not any(stop in tail for stop in stops):
             return None
         cut = prompting.truncate_at_stop(self.whole_text(prompt, answer), stops)
+        return None if cut is None else cut.removeprefix(self.think_prefix(prompt))
+
+    def cut_after_code(self, asked: Prompt, prompt: Sequence[int], answer: Sequence[int]) -> str | None:
+        """The text up to the end of its program, if `asked` wants that and the last token of `answer` has ended it."""
+        ending = asked.ending(self.style)
+        if ending is None or not FENCE_AND_LINE_BREAK.search(self._decode_ids(answer[-prompting.FENCE_TOKENS :])):
+            return None
+        cut = ending.cut(self.whole_text(prompt, answer))
         return None if cut is None else cut.removeprefix(self.think_prefix(prompt))
 
     def to_reply(

@@ -10,11 +10,13 @@ from dataclasses import replace
 from typing import Any
 
 from halo_forge import former, thinking
+from halo_forge.answers.extract.ending import FENCE_AND_LINE_BREAK
 from halo_forge.errors import ModelError, TemplateRefused
 from halo_forge.models.base import REASONING_EFFORTS, SamplingSettings
 from halo_forge.models.messages import Reply, Request
 from halo_forge.types import JSONObject, PromptStyle
 
+FENCE_TOKENS = 8  # enough for a fence and its line break, even if each character is a token
 _TEMPLATE_TOKENS = 512  # allowance for what a chat template adds to a prompt
 _CONVERSATION_CONTEXT = 32_768  # tokens that a growing conversation gets at least, if the model has them
 
@@ -106,6 +108,13 @@ def truncate_at_stop(text: str, stops: Iterable[str]) -> str | None:
         return None
     found = [at for stop in stops if (at := text.find(stop, start)) >= 0]
     return text[: min(found)] if found else None
+
+
+def may_end_code(pieces: Sequence[str]) -> bool:
+    """Whether the last piece of a streamed text may have closed a code block. This is cheap enough for each token."""
+    if not pieces or "\n" not in pieces[-1]:
+        return False
+    return FENCE_AND_LINE_BREAK.search("".join(pieces[-FENCE_TOKENS:])) is not None
 
 
 def think_tokens(pieces: Sequence[str], n_tokens: int) -> int | None:

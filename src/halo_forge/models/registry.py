@@ -50,7 +50,8 @@ EXTRAS: Mapping[str, tuple[str, ...]] = {
 _DIRECTORY_ENGINES = {"openvino": "OpenVinoEngine", "transformers": "TransformersEngine", "vllm": "VllmEngine"}
 _GPU_FILES = ("/proc/driver/nvidia/version", "/dev/kfd", "/dev/dxg")  # of CUDA's, ROCm's and WSL's drivers
 _WITH_OPTIONS = (*GGUF_ENGINES, "vllm")
-_LATER_SETTINGS = (*OFF, "thinking", "reasoning_effort", "request_fields")  # newer than the plug-in API
+# The settings that are newer than the plug-in API.
+_LATER_SETTINGS = (*OFF, "thinking", "reasoning_effort", "request_fields", "stop_after_code")
 _IN_PROCESS = (*GGUF_ENGINES, "scripted", *_DIRECTORY_ENGINES)
 _LONGEST_SHOWN = 200
 _HUB_PREFIX = re.compile(r"^(hf|huggingface)\.co/", re.IGNORECASE)  # as Ollama writes a hub's model

@@ -5,8 +5,8 @@ A file is JSONL: ``{"problem_id": …, "text": …}``, optionally with ``finish_
 the lines are repeated from the first one. Lines with ``"try": 2`` are the samples' second tries, and so on; without
 such lines a later try repeats the previous answer.
 
-Limits: the settings do not change an answer's text. They only determine its seed and how the text is interpreted.
-A script answers problems and not prompts, so this is a `Sampler`.
+Limits: of the settings, only ``stop_after_code`` changes an answer's text. The others determine its seed and how the
+text is interpreted. A script answers problems and not prompts, so this is a `Sampler`.
 """
 
 from __future__ import annotations
@@ -15,10 +15,12 @@ import hashlib
 import json
 import threading
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from halo_forge._util.json_errors import json_fault
+from halo_forge.answers.extract.ending import ProgramEnd
 from halo_forge.errors import EngineError, ModelError
 from halo_forge.models.base import GenerationRequest, ModelInfo, SamplingSettings, sample_form, sample_seed
 from halo_forge.models.prompting import style_of
@@ -70,10 +72,17 @@ class ScriptedSampler:
             for index in range(request.first_index, request.first_index + request.count):
                 if cancel.wait(self._delay_s) if self._delay_s else cancel.is_set():
                     return
-                yield self._sample(request.problem, index)
+                yield self._stopped_after_code(request.problem, self._sample(request.problem, index))
 
     def close(self) -> None:
         """Do nothing: there are no resources to free."""
+
+    def _stopped_after_code(self, problem: Problem, sample: Sample) -> Sample:
+        is_asked = self._settings.stop_after_code and self._style is PromptStyle.CHAT
+        ending = ProgramEnd.of(problem) if is_asked else None
+        cut = None if ending is None else ending.cut(sample.text)
+        # The script's count is that of the whole text.
+        return sample if cut is None else replace(sample, text=cut, finish_reason=FinishReason.CODE, n_tokens=None)
 
     def _sample(self, problem: Problem, index: int) -> Sample:
         seed = sample_seed(self._settings.seed, problem, index)

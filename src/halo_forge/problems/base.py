@@ -126,6 +126,10 @@ class ProblemSet:
         wanted = {matches[0] for matches in found.values()}
         return self._with(tuple(problem for problem in self.problems if problem.id in wanted))
 
+    def fitting(self, most_tokens: int) -> ProblemSet:
+        """The set without the problems that have more `Problem.prompt_tokens`. It may be empty."""
+        return self._with(tuple(one for one in self.problems if (one.prompt_tokens or 0) <= most_tokens))
+
     def _with(self, problems: tuple[Problem, ...]) -> ProblemSet:
         """A copy of the set that has only `problems`."""
         ids = tuple(problem.id for problem in self.problems)

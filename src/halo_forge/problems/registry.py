@@ -27,7 +27,7 @@ from typing import Any
 
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
 from halo_forge.errors import ProblemFileError, UserError, quote
-from halo_forge.problems import composed, exercism, hub, humaneval, jsonl, kattis, rows, swe_bench
+from halo_forge.problems import composed, exercism, hub, humaneval, jsonl, kattis, long_context, rows, swe_bench
 from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
@@ -107,6 +107,7 @@ BUILT_IN: dict[str, Callable[[], ProblemSet]] = {
     "demo-train": partial(_load_demo, "demo-train", "demo_train.jsonl"),
     humaneval.NAME: humaneval.load,
     composed.NAME: composed.load,
+    long_context.NAME: long_context.load,
 }
 
 
@@ -122,6 +123,8 @@ def load(name_or_path: str, selection: Selection = ALL) -> ProblemSet:
     name, colon, number = name_or_path.partition(":")
     if colon and name == composed.NAME:
         return composed.load(number).selected(selection)
+    if colon and name == long_context.NAME:
+        return long_context.load(number).selected(selection)
     if name == polyglot.NAME:
         return polyglot.load(name_or_path, selection)
     if name_or_path in swe_bench.SETS:

@@ -31,6 +31,7 @@ NOT_FOR_RAFT = (
     "protocol",
     "few_shot",
     "n_few_shot",
+    "stop_after_code",
     "k",
     "metrics",
     "price_in",

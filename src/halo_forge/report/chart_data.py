@@ -57,7 +57,7 @@ def curves(comparison: Comparison) -> list[Curve]:
             ks = list(range(1, most + 1))
             if most > _MOST_POINTS:  # pick values of k on a logarithmic scale
                 ks = sorted({round(most ** (i / (_MOST_POINTS - 1))) for i in range(_MOST_POINTS)})
-            points = {k: mean_pass_at_k(counts, k) for k in ks}
+            points = {k: mean_pass_at_k(counts, k, row.result.groups_of(common)) for k in ks}
         found.append(Curve(row.result.name, points))
     return found
 

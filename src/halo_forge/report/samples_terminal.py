@@ -222,6 +222,8 @@ def _title(sample: Sample, try_number: int | None) -> Text:
         facts.append(f"{sample.n_tokens:,} tokens")
     if sample.finish_reason is FinishReason.LENGTH:
         facts.append("cut at the token limit")
+    if sample.finish_reason is FinishReason.CODE:
+        facts.append("stopped after its code")
     return Text(f"\n── {name}: {', '.join(facts)}".removesuffix(": "), "bold")
 
 

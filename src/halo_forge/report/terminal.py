@@ -50,6 +50,7 @@ _INTERVAL = "95% interval"
 _BAR = 24
 _ENDLESS = (AnswerFault.LOOPS, AnswerFault.REPEATS_PROMPT)  # a higher token limit does not help such answers
 _MANY_CUT = 0.2  # share of the samples
+_WORTH_STOPPING = 0.15  # share of the tokens that come after the code
 
 
 def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
@@ -259,14 +260,23 @@ def _outcomes(result: Result) -> Table:
 
 def _facts(result: Result) -> Iterator[Text]:
     tokens, timing = result.tokens, result.timing
+    about = "about " if tokens.estimated else ""
     if tokens.completion is not None:
         speed = "" if tokens.per_second is None else f", {tokens.per_second:.0f} tokens/s"
         thought = f", of them {tokens.thinking:,} of thinking" if tokens.thinking else ""
-        yield Text(f"{tokens.completion:,} tokens generated{thought}{speed}")
+        yield Text(f"{about}{tokens.completion:,} tokens generated{thought}{speed}")
+    if tokens.estimated:
+        closed = pluralise(tokens.estimated, "stream was", "streams were")
+        yield Text(f"tokens and cost are estimates: {closed} closed before the server had sent its counts")
+    if (after := result.after_code) is not None and tokens.completion:
+        share = after.tokens / tokens.completion
+        other = f"{after.other_programs:,} of {pluralise(result.samples.total + result.unscored, 'program')}"
+        if share >= _WORTH_STOPPING:
+            yield Text(f"--stop-after-code would have saved about {share:.0%} of the tokens, and changed {other}")
     if result.cost is not None:
         later = [one.cost for one in result.later_tries.values() if one.cost is not None]
         more = f", and {_dollars(sum(later))} for the later tries" if later else ""
-        yield Text(f"cost: {_cost(result.cost)}{more}")
+        yield Text(f"cost: {about}{_cost(result.cost)}{more}")
     if repeats := result.samples.repeats:
         yield Text(f"judged once: {pluralise(repeats, 'sample')} repeated a program, and got its verdict")
     phases = [

@@ -39,7 +39,7 @@ DESCRIPTIONS = {
 }
 """Each completes "5 of 16 samples …"."""
 
-_ANSWERED = (FinishReason.STOP, FinishReason.LENGTH, FinishReason.UNKNOWN)
+_ANSWERED = (FinishReason.STOP, FinishReason.CODE, FinishReason.LENGTH, FinishReason.UNKNOWN)
 _WITHOUT_PROGRAM = (Outcome.NO_CODE, Outcome.COMPILE_ERROR)
 _QUOTED_CHARACTERS = 40  # of the question, with which an answer that repeats it starts
 _INSTRUCTIONS = tuple(wording.partition("{")[0] for wording in (COMPLETE_CODE, COMPLETE_FUNCTION))

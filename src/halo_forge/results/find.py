@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from halo_forge._util.files import Source, open_file, read_text, stem
+from halo_forge._util.text import natural_order
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.result import Result
 from halo_forge.results import swe_bench
@@ -168,7 +169,7 @@ def _folder(path: str, notes: list[str], unfinished: bool) -> list[str]:
         if without_result:
             advice = f"the run of {stem(without_result[0])} is not finished: run its command again"
         raise ResultFileError(f"{quote_path(path)}: there is no result in this folder; {advice}")
-    return sorted(found, key=_natural)
+    return sorted(found, key=natural_order)
 
 
 def _files_under(folder: Path, depth: int) -> Iterator[Path]:
@@ -216,7 +217,7 @@ def results_below(results: Sequence[Result]) -> list[str]:
         for file in entries
         if (file.suffix == ".json" or _is_output_of_run(file)) and _starts_like_result(file)
     }
-    return sorted((file for real, file in found.items() if real not in named), key=_natural)
+    return sorted((file for real, file in found.items() if real not in named), key=natural_order)
 
 
 def _entries_below(top: Path) -> Iterator[Path]:
@@ -231,11 +232,6 @@ def _entries_below(top: Path) -> Iterator[Path]:
                         folders.append(Path(entry.path))
                     if depth:
                         yield Path(entry.path)
-
-
-def _natural(path: str) -> list[tuple[int, str]]:
-    """The sort key that puts cycle_10 after cycle_9."""
-    return [(int(part), "") if part.isdecimal() else (-1, part) for part in re.split(r"(\d+)", path)]
 
 
 def with_names(results: Sequence[Result]) -> list[Result]:

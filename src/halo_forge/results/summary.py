@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
+from halo_forge._util.text import natural_order
 from halo_forge.hardware.figures import summarize_hardware
 from halo_forge.hardware.session import Session
 from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate
@@ -21,15 +22,18 @@ from halo_forge.result import (
     Timing,
     TokenCount,
 )
+from halo_forge.results.after_code import AfterCodeTally, could_stop_after_code
 from halo_forge.results.caveats import find_caveats
 from halo_forge.results.common_failure import FailureReasons
 from halo_forge.results.episodes import EpisodeTally
+from halo_forge.results.judging_time import JudgingTime
 from halo_forge.results.swe_bench import instance_ids
 from halo_forge.results.symptoms import Symptoms, most_first
 from halo_forge.store import JudgedSample, Times, phase_spans
 from halo_forge.store.pending import ProblemFacts
 from halo_forge.types import (
     UNCATEGORIZED,
+    Anomaly,
     FinishReason,
     JSONObject,
     Outcome,
@@ -70,6 +74,7 @@ class Totals:
     outcomes: Counter[Outcome] = field(default_factory=Counter)
     usage: Usage = NO_TOKENS
     truncated: int = 0
+    estimated: int = 0
     judge_revisions: set[int] = field(default_factory=set)
 
     def add(self, judged: JudgedSample) -> None:
@@ -79,6 +84,7 @@ class Totals:
             self.judge_revisions.add(judged.judge_revision)
         self.usage += sample.usage
         self.truncated += sample.finish_reason is FinishReason.LENGTH
+        self.estimated += Anomaly.TOKENS_ESTIMATED in (sample.anomalies or ())
 
     def tokens(self, generation_s: float | None, thinking_cut: int) -> TokenCount:
         usage, completion = self.usage, self.usage.completion
@@ -91,6 +97,7 @@ class Totals:
             per_second=None if completion is None or not generation_s else completion / generation_s,
             thinking=usage.thinking,
             thinking_cut=thinking_cut,
+            estimated=self.estimated,
         )
 
 
@@ -109,12 +116,14 @@ class Summary:
         self._failures = FailureReasons()
         self._episodes = EpisodeTally()
         self._spans = phase_spans(earlier_times)
+        self._judging = JudgingTime()
 
     def add(self, problem: Problem, one: JudgedSample) -> None:
         """Count a sample of `problem`."""
         tally = self._tallies[problem.id]
         self._totals.add(one)
         self._spans.add(one.times)
+        self._judging.add(one.times)
         self.symptoms.add(problem, one.sample, one.verdict)
         if one.verdict.outcome is Outcome.JUDGE_ERROR:
             tally.unscored += 1
@@ -140,11 +149,13 @@ class Summary:
         tallies, totals, symptoms, spans = self._tallies, self._totals, self.symptoms, self._spans
         scored = [(problem, tally) for problem in self._problems if (tally := tallies[problem.id]).n]
         counts = [(tally.n, tally.passed) for _, tally in scored]
-        pass_rate = mean_pass_at_k([(1, int(tally.first_passed)) for _, tally in scored], 1)
-        compile_rate = mean_rate([(tally.n, tally.compiled) for _, tally in scored])
+        has_groups = any(problem.group is not None for problem, _ in scored)
+        groups = [problem.group or problem.id for problem, _ in scored] if has_groups else None
+        pass_rate = mean_pass_at_k([(1, int(tally.first_passed)) for _, tally in scored], 1, groups)
+        compile_rate = mean_rate([(tally.n, tally.compiled) for _, tally in scored], groups)
         bad_edits = mean_rate([(tally.n, tally.bad_edits) for problem, tally in scored if problem.is_tree])
-        pass_at_k = {k: mean_pass_at_k(counts, k) for k in ks}
-        extra_metrics = {metric.name: metric.mean(counts) for metric in metrics}
+        pass_at_k = {k: mean_pass_at_k(counts, k, groups) for k in ks}
+        extra_metrics = {metric.name: metric.mean(counts, groups) for metric in metrics}
         solved = sum(tally.passed > 0 for _, tally in scored)
         tokens = totals.tokens(spans.generation_s, symptoms.only_reasoning.samples)
         notes = _hardware_notes(run)
@@ -154,7 +165,12 @@ class Summary:
             pass_rate=pass_rate.value,
             pass_at_k={k: estimate.value for k, estimate in pass_at_k.items()},
             by_category=_by_category(scored),
-            timing=Timing(generation_time=spans.generation_s, verification_time=spans.judging_s, load_time=load_s),
+            timing=Timing(
+                generation_time=spans.generation_s,
+                verification_time=self._judging.seconds,
+                verification_span=spans.judging_s,
+                load_time=load_s,
+            ),
             metrics={name: estimate.value for name, estimate in extra_metrics.items()},
             compile_rate=compile_rate.value,
             bad_edit_rate=bad_edits.value,
@@ -175,6 +191,7 @@ class Summary:
             cost=None if prices is None else cost_of(totals.usage, solved, prices),
             hardware=summarize_hardware(measured, spans, tokens=tokens.completion, solved=solved, notes=notes),
             intervals=Intervals(
+                groups=None if groups is None else len(set(groups)),
                 pass_rate=pass_rate.bounds,
                 compile_rate=compile_rate.bounds,
                 bad_edit_rate=bad_edits.bounds,
@@ -188,7 +205,12 @@ class Summary:
             judge_revisions=tuple(sorted(totals.judge_revisions)),
             problems={
                 problem.id: ProblemCount(
-                    n=tally.n, c=tally.passed, hash=problem.hash, compiled=tally.compiled, category=problem.category
+                    n=tally.n,
+                    c=tally.passed,
+                    hash=problem.hash,
+                    compiled=tally.compiled,
+                    category=problem.category,
+                    group=problem.group,
                 )
                 for problem, tally in scored
             },
@@ -221,15 +243,19 @@ def summarize(
     """
     by_id = {problem.id: problem for problem in problems.problems}
     summary = Summary([ProblemFacts.of(problem) for problem in problems.problems], earlier_times)
+    after_code, could_stop = AfterCodeTally(), could_stop_after_code(run)
     for one in judged:
         if (problem := by_id.get(one.sample.problem_id)) is not None:
             summary.add(problem, one)
+            if could_stop:
+                after_code.add(problem, one.sample)
     instances = instance_ids(problems.problems)
     result = summary.result(
         ks, run, wanted, metrics=metrics, prices=prices, measured=measured, instances=instances, load_s=load_s
     )
     caveats = find_caveats(result, problems, summary.symptoms)
-    return result.model_copy(update={"caveats": caveats, "warnings": tuple(map(str, caveats))})
+    warnings = tuple(map(str, caveats))
+    return result.model_copy(update={"caveats": caveats, "warnings": warnings, "after_code": after_code.count()})
 
 
 def _hardware_notes(run: JSONObject) -> list[str]:
@@ -280,7 +306,7 @@ def _by_category(scored: Sequence[tuple[ProblemFacts, _Tally]]) -> dict[str, Cat
             passed=sum(tally.first_passed for tally in tallies),
             solved=sum(tally.passed > 0 for tally in tallies),
         )
-        for name, tallies in sorted(groups.items())
+        for name, tallies in sorted(groups.items(), key=lambda group: natural_order(group[0]))
     }
 
 

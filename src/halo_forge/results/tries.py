@@ -156,7 +156,8 @@ def with_tries(
     for name, count in (result.problems or {}).items():
         tries = {n: TryCount(n=one.judged[name], c=one.passed[name]) for n, one in rounds.items() if one.judged[name]}
         counts[name] = count.model_copy(update={"tries": tries})
-    rates = {n: mean_pass_at_k(list((counts_after(counts, n) or {}).values()), 1) for n in (1, *later)}
+    after = {n: counts_after(counts, n) or {} for n in (1, *later)}
+    rates = {n: mean_pass_at_k(list(found.values()), 1, result.groups_of(found)) for n, found in after.items()}
     bounds = {number: rate.bounds for number, rate in rates.items()}
     revisions = set(result.judge_revisions).union(*(one.totals.judge_revisions for one in rounds.values()))
     result = result.model_copy(

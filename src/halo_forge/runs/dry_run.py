@@ -45,6 +45,7 @@ def checked_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judgi
     """Check a run's model, its files and its stored samples, and return its plan."""
     model = source.missing_download()
     with source.preview(can_open=model is None):
+        judging = source.within_context(judging, dry_run=True)
         _check_outputs(spec, source.output)
         source.check_without_generating({**judging.identity(), **chosen.shard_settings}, judging)
         run = source.plan(judging.problems)

@@ -47,9 +47,10 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
     source = (FromModel if spec.samples_file is None else FromFile)(spec, chosen, listener, cancel)
     answered = source.answered() if isinstance(source, FromFile) else None
     with (
-        open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered) as judging,
+        open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered) as opened,
         source.open(),
     ):
+        judging = source.within_context(opened) if isinstance(source, FromModel) else opened
         outputs = Outputs.checked(spec, source.output)
         settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
         counts = Counts(total=source.total, to_generate=0, scope=source.scope)

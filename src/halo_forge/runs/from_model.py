@@ -52,6 +52,7 @@ from halo_forge.problems import ProblemSet
 from halo_forge.report.plan_text import format_episodes
 from halo_forge.result import NAMES_LIMIT
 from halo_forge.runs import continuing, identity, opening_notes
+from halo_forge.runs.context_limit import fitting_problems
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.earlier import with_earlier_model_hash
 from halo_forge.runs.early_warning import warning_of_cut_thinking
@@ -112,9 +113,12 @@ class FromModel:
         self._model = spec.model if callable(spec.model) else find_model(str(spec.model), spec.engine)
         self._check_own_settings()
         sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.problems, listener))
-        problems = chosen.problems.problems
         self._solver = choose_solver(spec, listener)
         self._sampling = self._solver.sampling(sampling)
+        self._ask_for(chosen)
+
+    def _ask_for(self, chosen: ChosenProblems) -> None:
+        spec, problems, self._chosen = self._spec, chosen.problems.problems, chosen
         self._asked = Scope({problem.id for problem in problems if problem.fault is None}, spec.samples_each)
         self.scope = Scope({problem.id for problem in problems}, spec.samples_each)
         self.wanted = spec.samples_each * len(problems)
@@ -175,6 +179,16 @@ class FromModel:
             yield
         finally:
             self._engine.close()
+
+    def within_context(self, judging: Judging, *, dry_run: bool = False) -> Judging:
+        """Leave out the problems that are long on purpose, and too long for the open model. Returns the others."""
+        if not self._is_open:
+            return judging
+        fitting = fitting_problems(judging.problems, self._engine, self._listener, None if dry_run else self._cancel)
+        if fitting is judging.problems:
+            return judging
+        self._ask_for(replace(self._chosen, problems=fitting))
+        return replace(judging, problems=fitting)
 
     def _result_file(self) -> Path:
         return result_file(self._spec.output, self._chosen.run_name(self._name))
@@ -237,7 +251,7 @@ class FromModel:
 
     def workload(self, problems: ProblemSet) -> Workload:
         """The samples that are asked of `problems`, which are this run's as they are judged."""
-        asked = [one for one in problems.problems if one.fault is None]
+        asked = [one for one in problems.problems if one.fault is None and one.id in self.scope.problems]
         return Workload(self._spec, self._sampling, asked, self._solver.agent)
 
     def plan(self, problems: ProblemSet, store: RunStore | None = None) -> RunPlan:

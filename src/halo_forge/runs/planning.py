@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.models.base import SamplingSettings
@@ -87,11 +87,14 @@ class Workload:
     def precision(self, benchmark: str, alpha: float = ALPHA) -> Precision:
         """How precise the run's pass@1 will be. Greedy samples are all the same, so they count as one."""
         samples = 1 if self.sampling.temperature == 0 else self.spec.samples_each
-        return precision(benchmark, len(self.problems), samples, alpha)
+        observations = len({problem.group or problem.id for problem in self.problems})
+        return replace(precision(benchmark, observations, samples, alpha), problems=len(self.problems))
 
     def _prompt_tokens(self, problem: Problem) -> int:
         if self.agent is not None:
             return _TEMPLATE_TOKENS + estimated_tokens(kind_of(problem).describe(problem))
+        if problem.prompt_tokens is not None:
+            return problem.prompt_tokens
         messages = chat_messages(problem, self.sampling)
         return _TEMPLATE_TOKENS + sum(estimated_tokens(message["content"]) for message in messages)
 
@@ -154,10 +157,11 @@ class Workload:
     def _long_prompts(self, prompts: Sequence[int], context: int | None) -> Iterator[str]:
         if context is None:
             return
-        sized = list(zip(self.problems, prompts, strict=True))
+        # Problems that are long on purpose fit, or they are left out.
+        sized = [(one, tokens) for one, tokens in zip(self.problems, prompts, strict=True) if one.prompt_tokens is None]
         needs = [tokens + self.sampling.of(problem).max_total_tokens for problem, tokens in sized]
         advice = f"give the model a context of about {max(needs, default=0):,}, or leave these problems out with --only"
-        if too_long := sum(tokens >= context for tokens in prompts):
+        if too_long := sum(tokens >= context for _, tokens in sized):
             longest, tokens = max(sized, key=lambda pair: pair[1])
             yield (
                 f"prompts longer than the context of {context:,} tokens: about {too_long} of {len(prompts)} "

@@ -55,7 +55,7 @@ _SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(
 _AS_STYLE = AfterValidator(lambda name: PromptStyle(name))  # from Python 3.12, pydantic can't call an enum itself
 StyleName = Annotated[PromptStyle | Literal["auto", "chat", "completion"], _AS_STYLE]
 AGENT_SETTINGS = ("agent_format", "agent_config", "agent_program", "max_steps")
-_NOT_FOR_AGENTS = ("tries", "protocol", "few_shot", "stop")
+_NOT_FOR_AGENTS = ("tries", "protocol", "few_shot", "stop", "stop_after_code")
 _NOT_FOR_PROGRAMS = ("agent_format", "agent_config", "system_prompt")
 _NOT_PLAIN = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
 
@@ -180,6 +180,7 @@ class RunSettings(ScoreSettings):
     prompt_style: StyleName = PromptStyle.AUTO
     prompt_revision: Annotated[int | None, between(FIRST_PROMPT_REVISION, PROMPT_REVISION)] = None
     stop: Annotated[Sequence[str], parsed_by(several)] = ()
+    stop_after_code: bool = False
     few_shot: PathName | None = None
     n_few_shot: Annotated[int | None, allowed(lambda count: count >= 0, "give 0 (no examples) or more")] = None
     engine: str = "auto"
@@ -220,6 +221,8 @@ class RunSettings(ScoreSettings):
             raise UserError(f"--few-shot {self.few_shot} needs the number of examples a problem; add --n-few-shot N")
         if self.few_shot is not None and self.protocol is not None:
             raise UserError(f"--protocol {self.protocol} has its own prompt, without examples; leave --few-shot out")
+        if self.stop_after_code and self.protocol is not None:
+            raise UserError(f"--protocol {self.protocol} decides where an answer ends; leave --stop-after-code out")
         return self
 
     @model_validator(mode="after")

@@ -1,4 +1,4 @@
-"""Has one engine continue `PROMPTS`, in a process of its own like a phase of RAFT.
+"""Has one engine continue `PROMPTS` and `LONG_PROMPTS`, in a process of its own like a phase of RAFT.
 
 ``python -m halo_forge.selftest.child MODEL ENGINE`` prints one line of JSON: `Generated`, or ``{"failed": reason}``.
 """
@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import random
 import sys
 import threading
 from contextlib import closing
@@ -16,17 +17,20 @@ import psutil
 from halo_forge.errors import HaloForgeError, first_line
 from halo_forge.models.base import GenerationRequest, LoadsModel, SamplingSettings
 from halo_forge.models.registry import EngineRequest, find_model
+from halo_forge.selftest.model import LETTERS
 from halo_forge.solvers.single import SingleTurn, open_sampler
 from halo_forge.types import Language, Problem, PromptStyle
 
 # Of different lengths, and answered side by side, because kernels for batches are other ones.
 PROMPTS = ("abc", "the quick brown fox", "forge" * 30, "z")
 ANSWER_TOKENS = 16
+# Some GPU kernels go wrong only beyond one micro-batch of 512 tokens, one batch of 2,048, or a still larger size.
+LONG_PROMPTS = tuple("".join(random.Random(length).choices(LETTERS, k=length)) for length in (490, 900, 2100, 4200))
 
 
 @dataclass(frozen=True, slots=True)
 class Generated:
-    """What an engine wrote for each of `PROMPTS`. `pids` are the processes that it had started."""
+    """What an engine wrote for each prompt, the long ones last. `pids` are the processes that it had started."""
 
     engine: str
     version: str
@@ -38,8 +42,11 @@ class Generated:
 def generate(model: str, engine: str) -> Generated:
     """Open the engine as a run does, and decode greedily."""
     settings = SamplingSettings(temperature=0.0, max_tokens=ANSWER_TOKENS, prompt_style=PromptStyle.COMPLETION)
-    request = EngineRequest(find_model(model, engine), settings, max(map(len, PROMPTS)))
-    problems = [Problem(prompt, prompt, Language.C, prompt_is_code=True, stop=("\n",)) for prompt in PROMPTS]
+    prompts = (*PROMPTS, *LONG_PROMPTS)
+    request = EngineRequest(find_model(model, engine), settings, max(map(len, prompts)))
+    problems = [
+        Problem(str(at), text, Language.C, prompt_is_code=True, stop=("\n",)) for at, text in enumerate(prompts)
+    ]
     never = threading.Event()
     with closing(open_sampler(request)) as sampler:
         assert isinstance(sampler, SingleTurn)
@@ -49,7 +56,7 @@ def generate(model: str, engine: str) -> Generated:
         texts = {sample.problem_id: sample.text for sample in samples}
         pids = [process.pid for process in psutil.Process().children(recursive=True)]
     info = sampler.info
-    return Generated(info.engine, info.engine_version, str(placement), [texts[prompt] for prompt in PROMPTS], pids)
+    return Generated(info.engine, info.engine_version, str(placement), [texts[one.id] for one in problems], pids)
 
 
 def main(model: str, engine: str) -> None:

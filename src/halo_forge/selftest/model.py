@@ -23,7 +23,8 @@ LETTERS = string.ascii_lowercase
 _END = 256  # the token after the bytes
 # Kernels for GPUs want widths that are multiples of 128, and heads of at least 64.
 _TOKENS, _WIDTH, _INNER, _LAYERS, _HEADS, _KV_HEADS, _HEAD = 384, 256, 512, 2, 4, 2, 64
-_CONTEXT, _EPSILON, _ROPE_BASE = 512, 1e-5, 10_000.0
+_CONTEXT, _EPSILON, _ROPE_BASE = 8192, 1e-5, 10_000.0
+_QUERIES = 256
 _BLOCK, _LARGEST = 32, 127  # Q8_0 scales each block of numbers by its largest
 _SHAPES = {
     "self_attn.q_proj": (_HEADS * _HEAD, _WIDTH),
@@ -60,7 +61,7 @@ def logits(weights: Weights, tokens: Sequence[int]) -> Array:
     """The logits after each token: shape (tokens, vocabulary)."""
     count = len(tokens)
     angles = np.outer(np.arange(count), _ROPE_BASE ** (-np.arange(0, _HEAD, 2) / _HEAD))
-    future = np.triu(np.full((count, count), -np.inf), 1)
+    cos, sin = np.cos(angles).astype(np.float32), np.sin(angles).astype(np.float32)
 
     def normed(x: Array) -> Array:
         return x / np.sqrt((x * x).mean(-1, keepdims=True) + _EPSILON)  # type: ignore[no-any-return]
@@ -71,20 +72,30 @@ def logits(weights: Weights, tokens: Sequence[int]) -> Array:
 
     def rotated(x: Array) -> Array:
         first, second = np.split(x, 2, axis=-1)
-        cos, sin = np.cos(angles), np.sin(angles)
         return np.concatenate([first * cos - second * sin, second * cos + first * sin], axis=-1)
 
     state = weights["model.embed_tokens.weight"][list(tokens)]
     for layer in range(_LAYERS):
         query, key, value, output, gate, up, down = (weights[f"model.layers.{layer}.{n}.weight"].T for n in _SHAPES)
         x = normed(state)
-        scores = rotated(heads(x @ query)) @ rotated(heads(x @ key)).transpose(0, 2, 1) / _HEAD**0.5 + future
-        shares = np.exp(scores - scores.max(-1, keepdims=True))
-        attended = shares / shares.sum(-1, keepdims=True) @ heads(x @ value)
+        attended = _attention(rotated(heads(x @ query)), rotated(heads(x @ key)), heads(x @ value))
         state = state + attended.transpose(1, 0, 2).reshape(count, -1) @ output
         x = normed(state)
         state = state + (x @ gate / (1 + np.exp(-x @ gate)) * (x @ up)) @ down
     return normed(state) @ weights["lm_head.weight"].T
+
+
+def _attention(queries: Array, keys: Array, values: Array) -> Array:
+    """Causal attention on arrays of shape (heads, tokens, width), for a few queries at a time to save memory."""
+    parts = []
+    for start in range(0, queries.shape[1], _QUERIES):
+        some = queries[:, start : start + _QUERIES]
+        seen = start + some.shape[1]
+        future = np.triu(np.full((some.shape[1], seen), -np.inf, np.float32), start + 1)
+        scores = some @ keys[:, :seen].transpose(0, 2, 1) / _HEAD**0.5 + future
+        shares = np.exp(scores - scores.max(-1, keepdims=True))
+        parts.append(shares @ values[:, :seen] / shares.sum(-1, keepdims=True))
+    return np.concatenate(parts, axis=1)
 
 
 def _vocabulary() -> list[str]:

@@ -34,7 +34,7 @@ from halo_forge.raft.plan import CyclePaths
 from halo_forge.raft.progress import TrainingProgress
 from halo_forge.raft.training import TrainFigures, TrainSettings, read_figures
 from halo_forge.selftest import model
-from halo_forge.selftest.child import ANSWER_TOKENS, PROMPTS, Generated
+from halo_forge.selftest.child import ANSWER_TOKENS, LONG_PROMPTS, PROMPTS, Generated
 
 _ROUNDING = 0.5  # by which a chosen token's logit may be below the best; bfloat16 and Q8_0 cause about half of it
 _LESSON = "halo"  # what the training teaches as the start of every answer
@@ -84,6 +84,7 @@ class SelfTest:
     _weights: model.Weights = field(default_factory=model.random_weights)
     _gpu_bytes_before: int | None = field(default_factory=lambda: _gpu_bytes())
     _leftovers: list[str] = field(default_factory=list)  # what processes that have ended still hold
+    _agreed: dict[tuple[str, str], int] = field(default_factory=dict)  # by prompt and answer
     _used_gpu: bool = False  # in the current part
 
     def __post_init__(self) -> None:
@@ -106,15 +107,27 @@ class SelfTest:
     def _agreement(self, engine: str) -> str:
         """Check that each token is the first choice on the CPU, given the engine's own tokens before it."""
         generated = self._generate(self.folder / ("tiny.gguf" if engine in GGUF_ENGINES else "tiny"), engine)
-        agreed, total = 0, ANSWER_TOKENS * len(PROMPTS)
-        for prompt, text in zip(PROMPTS, generated.texts, strict=True):
+        prompts = (*PROMPTS, *LONG_PROMPTS)
+        agreed = {
+            len(prompt): self._agreeing(prompt, text) for prompt, text in zip(prompts, generated.texts, strict=True)
+        }
+        counts = f"{sum(agreed.values())} of {ANSWER_TOKENS * len(prompts)} tokens agree with numpy"
+        where = f"on {generated.device}; {generated.version}"
+        wrong = sorted(length for length, count in agreed.items() if count < ANSWER_TOKENS)
+        if not wrong:
+            return f"{counts}, after prompts of up to {max(agreed)} tokens; {where}"
+        right_up_to = max((length for length in agreed if length < wrong[0]), default=None)
+        right = "" if right_up_to is None else f"right up to {right_up_to} tokens, but "
+        raise _Failed(f"{right}wrong after prompts of {', '.join(map(str, wrong))} tokens: {counts}; {where}")
+
+    def _agreeing(self, prompt: str, text: str) -> int:
+        """How many tokens of an answer are numpy's first choice, apart from rounding."""
+        if (prompt, text) not in self._agreed:  # most engines write the same
             answer = text.encode()[:ANSWER_TOKENS]
             rows = model.logits(self._weights, [*prompt.encode(), *answer])[len(prompt) - 1 :]
-            agreed += sum(row.max() - row[token] <= _ROUNDING for row, token in zip(rows, answer, strict=False))
-        found = f"{agreed} of {total} tokens agree with numpy; on {generated.device}; {generated.version}"
-        if agreed < total:
-            raise _Failed(found)
-        return found
+            gaps = (row.max() - row[token] for row, token in zip(rows, answer, strict=False))
+            self._agreed[prompt, text] = sum(bool(gap <= _ROUNDING) for gap in gaps)
+        return self._agreed[prompt, text]
 
     def _generate(self, path: Path, engine: str) -> Generated:
         lines: list[str] = []
@@ -173,7 +186,7 @@ class SelfTest:
 
     def _has_learned(self, trained: Path) -> str:
         generated = self._generate(trained, AUTO)
-        right = sum(text.startswith(_LESSON) for text in generated.texts)
+        right = sum(text.startswith(_LESSON) for text in generated.texts[: len(PROMPTS)])
         found = f"{right} of {len(PROMPTS)} answers as learned; engine {generated.engine} on {generated.device}"
         if right < len(PROMPTS):
             raise _Failed(found)

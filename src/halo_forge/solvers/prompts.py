@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from halo_forge import thinking
+from halo_forge.answers.extract.ending import ProgramEnd
 from halo_forge.models.base import SamplingSettings, sample_seed
 from halo_forge.models.messages import Message, Prompt
 from halo_forge.types import JSONObject, Language, Problem, PromptStyle
@@ -22,6 +23,7 @@ from halo_forge.types import JSONObject, Language, Problem, PromptStyle
 # A function that a base model continues ends at the next unindented statement (Chen et al. 2021).
 _PYTHON_STOPS = ("\nclass", "\ndef", "\n#", "\nif", "\nprint", "\n@")
 _CLOSING_FENCE = "\n```"
+_WORTH_SHARING = 1000  # characters; a shorter start is computed as quickly as it is saved and restored
 COMPLETE_CODE = (
     "Complete the following {language} code. Answer with the whole code, the given part included, in one code block."
     "\n\n{code}"
@@ -43,7 +45,16 @@ def prompt_for(problem: Problem, settings: SamplingSettings) -> Prompt:
         chat_stop=stop_sequences(problem, settings, PromptStyle.CHAT),
         completion_stop=stop_sequences(problem, settings, PromptStyle.COMPLETION),
         in_conversation=bool(problem.history),
+        program_end=ProgramEnd.of(problem) if settings.stop_after_code else None,
+        own_part=_own_part(problem, settings),
     )
+
+
+def _own_part(problem: Problem, settings: SamplingSettings) -> str:
+    """See `Prompt.own_part`. It has no outer white space, which a chat template may remove."""
+    examples = sum(len(shot.prompt) + len(_solution(shot)) for shot in _shots(problem, settings))
+    shared = len(settings.of(problem).system_prompt or "") + examples + problem.shared_characters
+    return problem.prompt[problem.shared_characters :].strip() if shared >= _WORTH_SHARING else ""
 
 
 def chat_messages(problem: Problem, settings: SamplingSettings) -> list[JSONObject]:

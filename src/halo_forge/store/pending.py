@@ -31,6 +31,7 @@ class ProblemFacts:
     entry_point: str | None = None
     has_tests: bool = True
     is_tree: bool = False
+    group: str | None = None
 
     @classmethod
     def of(cls, problem: Problem) -> ProblemFacts:
@@ -44,6 +45,7 @@ class ProblemFacts:
             entry_point=problem.entry_point,
             has_tests=problem.test_style is not TestStyle.COMPILE,
             is_tree=problem.is_tree,
+            group=problem.group,
         )
 
 

@@ -8,7 +8,7 @@ import traceback
 from dataclasses import replace
 
 from halo_forge.errors import Cancelled, JudgeError
-from halo_forge.types import FinishReason, Outcome, Problem, Sample, Verdict
+from halo_forge.types import Anomaly, FinishReason, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import Verifier
 
 _log = logging.getLogger(__name__)
@@ -25,6 +25,9 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
     if sample.finish_reason is FinishReason.ERROR:
         detail = sample.error or "the server gave no answer"
         return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=detail)
+    if problem.prompt_tokens is not None and _lacked_context(sample):
+        detail = f"a prompt of about {problem.prompt_tokens:,} tokens did not fit the model's context"
+        return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=detail)
     try:
         return _with_left_out_files(sample, _with_wanted_errors(problem, verifier.verify(problem, sample)))
     except Cancelled:
@@ -37,6 +40,11 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
         location = f"{os.path.basename(frame.filename)}:{frame.lineno}"
         why = f"{type(error).__name__}: {error} ({location})"
     return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=why)
+
+
+def _lacked_context(sample: Sample) -> bool:
+    """Whether the model got no prompt or only a part, from a server that had not said how long its context is."""
+    return sample.finish_reason is FinishReason.CONTEXT or Anomaly.PROMPT_CUT in (sample.anomalies or ())
 
 
 def _with_left_out_files(sample: Sample, verdict: Verdict) -> Verdict:

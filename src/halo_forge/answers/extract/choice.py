@@ -167,6 +167,11 @@ def _tests_of_program(codes: list[Code], has_input: bool) -> Iterator[Callable[[
     yield lambda code: code.is_program
 
 
+def is_finished_code(code: Code, name: str | None) -> bool:
+    """Whether a block is real code that lacks nothing, such as the body of the function `name`."""
+    return not _is_setup(code) and not _is_incomplete(code, name, [])
+
+
 def _is_setup(code: Code) -> bool:
     """Whether a block is not a program itself: it is pseudo-code, a session, a diff, or only imports and commands."""
     if _SESSION.match(code.text) or _DIFF.search(code.text):

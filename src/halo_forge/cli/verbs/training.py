@@ -173,6 +173,7 @@ class RaftOptions(
         "protocol": "the model would learn another harness's prompt; measure it with benchmark run afterwards",
         "few_shot": "the model would learn to answer only after the examples",
         "n_few_shot": "the model would learn to answer only after the examples",
+        "stop_after_code": "the model would learn answers that it has not ended itself",
         "k": "the summary has pass@k for every usual k that the samples allow",
         "metrics": "benchmark compare calculates them from the run's results",
         "price_in": "the model runs on this machine; a teacher takes it with --teacher-option",

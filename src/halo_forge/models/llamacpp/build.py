@@ -8,6 +8,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Protocol
 
 import httpx
@@ -68,13 +69,24 @@ def logged_error(log: bytes) -> str | None:
     return None
 
 
+def snapshot_directory() -> TemporaryDirectory[str]:
+    """A new directory for `RunningModel.snapshots`."""
+    return TemporaryDirectory(prefix="halo-forge-prompts-", ignore_cleanup_errors=True)
+
+
 class RunningModel(ABC):
-    """A running llama.cpp server with one GGUF file. It listens on loopback and requires the API key `key`."""
+    """A running llama.cpp server with one GGUF file. It listens on loopback and requires the API key `key`.
+
+    Attributes:
+        snapshots: the directory in which the server saves the cache of a slot; ``None`` if it cannot do that.
+    """
 
     placement = Placement()
 
-    def __init__(self, address: str, key: str) -> None:
+    def __init__(self, address: str, key: str, snapshots: TemporaryDirectory[str] | None = None) -> None:
         self.address = address
+        self.snapshots = None if snapshots is None else snapshots.name
+        self._snapshots = snapshots
         self._client = httpx.Client(
             base_url=address,
             # llama.cpp closes a connection after a stream, at which moment another thread may be reusing it.
@@ -92,6 +104,16 @@ class RunningModel(ABC):
         """The id and the text of each token. Special tokens are parsed, but none is added."""
         answer = self.post("/tokenize", {"content": text, "parse_special": True, "with_pieces": True})
         return [(token["id"], str(token["piece"])) for token in answer.raise_for_status().json()["tokens"]]
+
+    def prompt_tokens(self, text: str) -> list[int]:
+        """The tokens that the model gets for a prompt."""
+        answer = self.post("/tokenize", {"content": text, "parse_special": True, "add_special": True})
+        return list(answer.raise_for_status().json()["tokens"])
+
+    def slot_action(self, slot: int, action: str, file: str) -> JSONObject:
+        """Save or restore the cache of a slot. Returns the server's counts, or its error."""
+        # No timeout: the server does this between two steps, and a step may compute a long prompt.
+        return dict(self.post(f"/slots/{slot}?action={action}", {"filename": file}, timeout_s=None).json())
 
     def is_special(self, piece: str) -> bool:
         """Whether the text of a token is that of a special token."""
@@ -117,11 +139,13 @@ class RunningModel(ABC):
 
     def close(self) -> None:
         self._client.close()
+        if self._snapshots is not None:
+            self._snapshots.cleanup()
 
-    def post(self, route: str, body: JSONObject) -> httpx.Response:
-        """Send a POST request that the server answers quickly, such as tokenizing, and return the response."""
+    def post(self, route: str, body: JSONObject, timeout_s: float | None = _REQUEST_TIMEOUT_S) -> httpx.Response:
+        """Send a POST request that generates no stream, such as one for tokenizing, and return the response."""
         try:
-            return self._client.post(route, json=body)
+            return self._client.post(route, json=body, timeout=timeout_s)
         except httpx.HTTPError as error:
             raise EngineError(f"llama.cpp does not answer at {route}: {self.failure_reason(error)}") from error
 

@@ -1,15 +1,17 @@
 """Generate samples from a GGUF file with llama.cpp.
 
-Several samples of a prompt share one request, so that the prompt is processed once. Several requests run concurrently
-and share each step of the model (continuous batching).
+Each sample is a request in a slot of its own, and all slots share each step of the model (continuous batching).
+`prompt_cache` computes a prompt once for all its samples. Only to repeat the texts of version 1.0, a few samples share
+one request instead, which computes their prompt.
 
 On a CPU, a sample's text depends only on its seed, not on the rest of the batch. This needs three settings, and each
 was measured to be necessary: no flash attention; a separate KV cache for each slot (``kv_unified`` off, and no reuse of
-cached prompts); and only one prompt at a time, because prompts that share a step are split at points that depend on
-their lengths. With weights in float32 or float16, and on a GPU, the order of llama.cpp's sums depends on how many
-samples share a step, so `ModelInfo.deterministic` is false. A GPU gets flash attention, all prompts at once, and
-a unified cache. With separate caches, a pass of the model covers only slots with consecutive numbers, so each idle slot
-would add a pass.
+what a slot happens to hold); and only one prompt at a time, because prompts that share a step are split at points that
+depend on their lengths.
+
+With weights in float32 or float16, and on a GPU, the order of llama.cpp's sums depends on how many samples share a
+step, so `ModelInfo.deterministic` is false. A GPU gets flash attention, all prompts at once, and a unified cache. With
+separate caches, a pass of the model covers only slots with consecutive numbers, so each idle slot would add a pass.
 
 `SamplingSettings.reuses_prompts` gives all three up for speed, so that texts depend on more than the seed. Each
 conversation then keeps one slot.
@@ -33,19 +35,28 @@ import os
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
-from dataclasses import replace
-from functools import partial
+from dataclasses import dataclass, field, replace
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
 from halo_forge import thinking
 from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused
 from halo_forge.models import prompting, token_healing
-from halo_forge.models.base import OFF, Capabilities, ModelInfo, Placement, SamplingSettings, split_requests
+from halo_forge.models.base import (
+    OFF,
+    Capabilities,
+    ModelInfo,
+    Placement,
+    SamplingSettings,
+    common_length,
+    split_requests,
+)
 from halo_forge.models.gguf import file_size, read_header, sha256_of
 from halo_forge.models.llamacpp import library
 from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, used_gpus
 from halo_forge.models.llamacpp.options import LlamaOptions
+from halo_forge.models.llamacpp.prompt_cache import PromptCache, Snapshot, Stage
 from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.llamacpp.stream import Stream
 from halo_forge.models.messages import Prompt, Reply, Request, Tool
@@ -64,6 +75,13 @@ _NEGLIGIBLE = 2.0**-44
 _DEFAULT_CONTEXT = 4096  # if the file does not give one
 _TOOL_ADVICE = "give it a chat template that handles tools with --engine-option chat_template=FILE"
 _TEST_TOOL = Tool("test", "Shows whether the template prints tools", {"type": "object", "properties": {}})
+
+
+@dataclass(frozen=True, slots=True)
+class _CachedRequest(Request):
+    """A request for one sample. `snapshots` keep the start that its prompt shares with others, and the prompt."""
+
+    snapshots: tuple[Snapshot, Snapshot] = field(default_factory=lambda: (Snapshot(), Snapshot()))
 
 
 class LlamaCppEngine:
@@ -115,6 +133,8 @@ class LlamaCppEngine:
             and not (gpus or header.has_plain_floats or options.flash_attention or options.kv_unified),
         )
         self._model: RunningModel | None = None
+        self._cache: PromptCache | None = None  # not for conversations, which have their slots
+        self._shared_start = "", Snapshot()  # that of the latest prompt
         self._mark_tokens: dict[thinking.Marks, list[str]] = {}
         self._parser_knows_think = False
         self._turn_ends: list[str] = []  # that llama.cpp does not know
@@ -129,6 +149,9 @@ class LlamaCppEngine:
         if self._model is None:
             self._model = self._load(cancel)
             self.on_processors = self._model.placement.device == "CPU"
+            repeats_first_texts = self.info.deterministic and self.settings.has_first_prompts
+            if not (self.settings.reuses_prompts or repeats_first_texts):
+                self._cache = PromptCache(self._model, self._slots, is_exact=self.info.deterministic)
         return self._model.placement
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
@@ -148,7 +171,8 @@ class LlamaCppEngine:
     def close(self) -> None:
         if self._model is not None:
             self._model.close()
-        self._model = None
+        self._model = self._cache = None
+        self._shared_start = "", Snapshot()
 
     def _load(self, cancel: threading.Event) -> RunningModel:
         model = self._build.load(self._path, self._context, self._slots, self._options, cancel)
@@ -181,12 +205,32 @@ class LlamaCppEngine:
     def _split(self, request: Request) -> Iterator[Request]:
         """Split a request into smaller ones for llama.cpp.
 
-        Each is for a single sample if stop sequences are applied here, because llama.cpp can only abort a whole
-        request. The same holds for the user's build, because older builds lack the field ``n``.
+        Without the cache, some samples share a request, unless they may end early: llama.cpp can only abort all.
         """
-        can_group = not self._own_stops(request.prompt) and self._build.is_pinned
-        size = min(_SAMPLES_PER_REQUEST, self._slots) if can_group else 1
+        prompt = request.prompt
+        if self._cache is not None and request.count and prompt.lane is None:
+            if (start := prompt.shared_start()) != self._shared_start[0]:
+                self._shared_start = start, Snapshot()
+            snapshots = self._shared_start[1], Snapshot(is_wanted=request.count > 1)
+            return (_CachedRequest(prompt, index, 1, snapshots) for index in request.indices)
+        may_end_early = self._own_stops(prompt) or prompt.ending(self._style) is not None
+        size = min(_SAMPLES_PER_REQUEST, self._slots) if self._build.is_pinned and not may_end_early else 1
         return split_requests([request], lambda: size)
+
+    def _stages(self, model: RunningModel, request: _CachedRequest, text: str) -> list[Stage]:
+        """What the cache is to compute of a prompt: the start that it shares, and then all but its last token."""
+        (of_start, of_prompt), start = request.snapshots, request.prompt.shared_start(text)
+        # If a seed has to fix the text, the way of computing must not depend on the number of samples.
+        is_sampled = self.settings.of(request.prompt).temperature > 0
+        is_repeated = is_sampled if self.info.deterministic else of_prompt.is_wanted
+        if not start and not is_repeated:
+            return []
+        tokens = model.prompt_tokens(text)
+        if not 1 < len(tokens) < self._context:
+            return []
+        # A token may span the end of the start.
+        shared = common_length(model.prompt_tokens(start), tokens[:-2]) if start else 0
+        return [*([(tokens[:shared], of_start)] if shared else []), (tokens[:-1], of_prompt)]
 
     def _own_stops(self, prompt: Prompt) -> tuple[str, ...]:
         """The stop sequences that halo-forge applies itself, because llama.cpp would apply them to the thinking too.
@@ -214,38 +258,27 @@ class LlamaCppEngine:
             deliver(token_healing.restored(reply, asked, prompt))
 
         try:
-            prompt_fields, opened = self._prompt_fields(model, prompt)
+            text = self._rendered(model, prompt)
         except TemplateRefused as error:
             prefill_done()
             for refusal in prompting.refused_by_template(request, error):
                 deliver(refusal)
             return
-        body = self._body(request) | prompt_fields
+        prompt_fields, opened = self._prompt_fields(prompt, text)
         stream = Stream(request, self._style, deliver_restored, opened, self._own_stops(prompt))
-        caught: list[Exception] = []
-        in_prefill = self.on_processors and not self.settings.reuses_prompts
-        if not in_prefill:
-            prefill_done()
-
-        def receive(chunk: dict[str, Any]) -> bool:  # True ends the call; exceptions cannot pass through C++
-            nonlocal in_prefill
-            if in_prefill:
-                in_prefill = False
-                prefill_done()
-            try:
-                stream.receive(chunk)
-            except Exception as error:
-                caught.append(error)
-            return bool(caught) or stopped() or (bool(stream.stops) and not stream.missing)
-
-        try:
-            model.generate(body, receive)
-        except Exception as error:
-            raise EngineError(f"llama.cpp failed on problem '{prompt.id}': {error}") from error
-        if caught:
-            raise caught[0]
-        if stream.missing and not stopped():
-            raise EngineError(f"llama.cpp left {stream.missing} samples of problem '{prompt.id}' unfinished")
+        body = self._body(request) | prompt_fields | {"timings_per_token": stream.ends_early or bool(prompt.tools)}
+        next_prompt_may_start = cache(prefill_done)  # so that it is called only once
+        if not self.on_processors or self.settings.reuses_prompts:
+            next_prompt_may_start()
+        with ExitStack() as reserved:
+            if self._cache is not None and isinstance(request, _CachedRequest):
+                stages = self._stages(model, request, text)
+                slot = reserved.enter_context(self._cache.slot_with(stages))
+                body |= {"id_slot": slot, "cache_prompt": bool(stages) or not self.info.deterministic}
+                if stages and self._cache.may_overlap(slot):
+                    next_prompt_may_start()
+            if not stopped():
+                _generate(model, body, stream, next_prompt_may_start, stopped)
 
     def _body(self, request: Request) -> JSONObject:
         prompt, settings = request.prompt, self.settings.of(request.prompt)
@@ -257,7 +290,6 @@ class LlamaCppEngine:
             **sampler_fields(settings),
             "repeat_last_n": self._context,  # for both penalties; 64 by default
             "stop": [*(() if has_own_stops else prompt.stop(self._style)), *self._turn_ends],
-            "timings_per_token": has_own_stops or bool(prompt.tools),
             "preserved_tokens": [*itertools.chain(*self._mark_tokens.values()), *self._turn_ends],
             "cache_prompt": prompt.lane is not None,
             # By itself, llama.cpp would give a new conversation the slot of one that is between two turns.
@@ -266,15 +298,20 @@ class LlamaCppEngine:
             "stream_options": {"include_usage": True},
         }
 
-    def _prompt_fields(self, model: RunningModel, prompt: Prompt) -> tuple[JSONObject, str]:
+    def _rendered(self, model: RunningModel, prompt: Prompt) -> str:
+        """The prompt's text, also where llama.cpp renders the chat itself: only here is an error the template's."""
+        if self._style is PromptStyle.COMPLETION:
+            return prompt.text
+        about = f"problem '{prompt.id}'"
+        return model.render(prompt.message_dicts(), self._prompts.variables, about, prompt.tool_fields())
+
+    def _prompt_fields(self, prompt: Prompt, text: str) -> tuple[JSONObject, str]:
         """The request fields for the prompt and the thinking budget, and the opening tag to prepend to the answer."""
         settings = self.settings
         if self._style is PromptStyle.COMPLETION:
-            return {"prompt": prompt.text}, ""
+            return {"prompt": text}, ""
         messages, tools = prompt.message_dicts(), prompt.tool_fields()
         chat = {"messages": messages, "chat_template_kwargs": self._prompts.variables, **tools}
-        # Also where llama.cpp renders the chat itself, because only here is an error known to be the template's.
-        text = model.render(messages, self._prompts.variables, f"problem '{prompt.id}'", tools)
         if tools:  # only the chat parser finds tool calls
             limit = {} if settings.think_budget is None else {"thinking_budget_tokens": settings.think_budget}
             return {**chat, **limit, "reasoning_format": "deepseek"}, ""
@@ -299,6 +336,31 @@ class LlamaCppEngine:
             budget["reasoning_budget_start_tag"] = marks.start
             return {**chat, **budget}, ""
         return {"prompt": text, **budget}, opened
+
+
+def _generate(
+    model: RunningModel, body: JSONObject, stream: Stream, on_chunk: Callable[[], None], stopped: Callable[[], bool]
+) -> None:
+    """Send one request, and pass its chunks to `stream` until that has all samples."""
+    caught: list[Exception] = []
+    name = stream.request.prompt.id
+
+    def receive(chunk: dict[str, Any]) -> bool:  # True ends the call; exceptions cannot pass through C++
+        on_chunk()
+        try:
+            stream.receive(chunk)
+        except Exception as error:
+            caught.append(error)
+        return bool(caught) or stopped() or (stream.ends_early and not stream.missing)
+
+    try:
+        model.generate(body, receive)
+    except Exception as error:
+        raise EngineError(f"llama.cpp failed on problem '{name}': {error}") from error
+    if caught:
+        raise caught[0]
+    if stream.missing and not stopped():
+        raise EngineError(f"llama.cpp left {stream.missing} samples of problem '{name}' unfinished")
 
 
 def sampler_fields(settings: SamplingSettings) -> JSONObject:

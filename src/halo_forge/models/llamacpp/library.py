@@ -22,7 +22,16 @@ from halo_forge._util.child import python_module, run_child
 from halo_forge.errors import ModelError, first_line
 from halo_forge.models.base import wait_briefly
 from halo_forge.models.gguf import file_size, read_header
-from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, gpu_room, logged_error, placement, used_gpus
+from halo_forge.models.llamacpp.build import (
+    Build,
+    Gpu,
+    RunningModel,
+    gpu_room,
+    logged_error,
+    placement,
+    snapshot_directory,
+    used_gpus,
+)
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
@@ -116,14 +125,17 @@ class LoadedModel(RunningModel):
 
         key = secrets.token_hex(16)
         params.api_keys = [key]
+        snapshots = snapshot_directory()
+        params.slot_save_path = snapshots.name + os.sep
         try:
             self.server = xllamacpp.Server(params)
             # A server hangs for ever if it is closed before its loop runs. An answer proves that the loop is running.
             self.server.handle_completions({"prompt": " ", "max_tokens": 1})
         except Exception as error:
+            snapshots.cleanup()
             reason = _logged_reason(new_parameters) or first_line(error)
             raise ModelError(f"llama.cpp (xllamacpp {version('xllamacpp')}) cannot load {path}: {reason}") from error
-        super().__init__(self.server.listening_address, key)
+        super().__init__(self.server.listening_address, key, snapshots)
 
     def generate(self, body: JSONObject, receive: Callable[[JSONObject], bool]) -> None:
         (self.server.handle_chat_completions if "messages" in body else self.server.handle_completions)(body, receive)

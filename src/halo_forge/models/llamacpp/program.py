@@ -33,7 +33,15 @@ from halo_forge._util.child import Child
 from halo_forge._util.hangs import HangWatch
 from halo_forge.errors import Cancelled, EngineError, EngineUnfit, ModelError, first_line, last_line
 from halo_forge.models.base import wait_briefly
-from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, logged_error, placement, used_gpus
+from halo_forge.models.llamacpp.build import (
+    Build,
+    Gpu,
+    RunningModel,
+    logged_error,
+    placement,
+    snapshot_directory,
+    used_gpus,
+)
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
@@ -112,12 +120,14 @@ def gpus() -> tuple[Gpu, ...]:
 class _StartedModel(RunningModel):
     """A llama-server process that has been started, and may still be loading its model."""
 
-    def __init__(self, command: list[str]) -> None:
+    def __init__(self, command: list[str], *, saves_slots: bool = False) -> None:
         with socket.socket() as probe:
             probe.bind(("127.0.0.1", 0))
             port = probe.getsockname()[1]
         key, self._alias = secrets.token_hex(16), secrets.token_hex(8)
-        super().__init__(f"http://127.0.0.1:{port}", key)
+        super().__init__(f"http://127.0.0.1:{port}", key, snapshot_directory() if saves_slots else None)
+        if self.snapshots is not None:
+            command = [*command, "--slot-save-path", self.snapshots]
         self._log = tempfile.TemporaryFile("a+b")  # noqa: SIM115
         listening = ["--host", "127.0.0.1", "--port", str(port), "--alias", self._alias]
         environment = {**_environment(), "LLAMA_API_KEY": key}
@@ -205,12 +215,13 @@ def _load(
     for file in _config_files():
         _log.warning("%s may take options from %s, which can change the model's text", NAME, file)
     command = [program, "--model", str(path), "--ctx-size", str(context * slots), "--parallel", str(slots)]
-    command += _arguments(_output(program, "--help"), options, on_gpu=bool(used))
+    help_text = _output(program, "--help")
+    command += _arguments(help_text, options, on_gpu=bool(used))
     if used and is_quiet:
         command += ["--verbosity", "4"]
     for _ in range(_PORT_ATTEMPTS):
         with ExitStack() as on_failure:
-            model = _StartedModel(command)
+            model = _StartedModel(command, saves_slots="--slot-save-path" in help_text)
             on_failure.callback(model.close)
             if model.wait_until_loaded(cancel):
                 model.placement = placement(used, *model.offloaded())

@@ -25,7 +25,7 @@ class Stream:
     Attributes:
         opened: the mark with which the chat template opened the thinking. Each text begins with it.
         stops: stop sequences that llama.cpp was not given. The request has to be for one sample then, and to ask for
-            ``timings_per_token``.
+            ``timings_per_token``. The same holds if the answer is to end after its program.
         missing: number of samples that are not delivered yet.
     """
 
@@ -61,9 +61,11 @@ class Stream:
             if text := choice["delta"].get("content") if "delta" in choice else choice.get("text"):
                 has_opening = pieces or ("delta" in choice and thinking.thinks(text))  # some chat parsers add the tag
                 pieces.append(text if has_opening else self.opened + text)
-                if self.stops and (cut := self._cut(pieces)) is not None:
+                if (ended := self._ended_here(pieces)) is not None:
+                    cut, reason_of_cut = ended
                     counts = chunk["timings"]
-                    self._finish(offset, FinishReason.STOP, counts["predicted_n"], counts["prompt_n"], cut)
+                    prompt_tokens = counts["prompt_n"] + counts.get("cache_n", 0)
+                    self._finish(offset, reason_of_cut, counts["predicted_n"], prompt_tokens, cut)
                     return
             if reason := choice.get("finish_reason"):
                 self._ended = offset, FinishReason.LENGTH if reason == "length" else FinishReason.STOP
@@ -85,6 +87,20 @@ class Stream:
             self.deliver(self.request.refused(words)[0])
         else:
             raise EngineError(f"llama.cpp refused problem '{prompt.id}': {words}")
+
+    @property
+    def ends_early(self) -> bool:
+        """Whether the answer may end before llama.cpp ends it, so that the request has to be aborted."""
+        return bool(self.stops) or self.request.prompt.ending(self.style) is not None
+
+    def _ended_here(self, pieces: list[str]) -> tuple[str, FinishReason] | None:
+        """The answer's text and why it ends, if its last piece completed a stop sequence or its program."""
+        if self.stops and (cut := self._cut(pieces)) is not None:
+            return cut, FinishReason.STOP
+        ending = self.request.prompt.ending(self.style)
+        if ending is not None and prompting.may_end_code(pieces) and (cut := ending.cut("".join(pieces))) is not None:
+            return cut, FinishReason.CODE
+        return None
 
     def _cut(self, pieces: list[str]) -> str | None:
         """The text before a stop sequence, if the last piece completed one."""

@@ -222,6 +222,22 @@ READERS = (MessagesReader, LoopReader, CompletionsReader, ResponsesReader, Ollam
 """An event goes to the first reader that accepts it."""
 
 
+def delta_of(event: JSONObject) -> JSONObject:
+    """The text and the reasoning that a streamed event of any API adds, as a delta of chat completions."""
+    kind, delta = event.get("type"), event.get("delta")
+    if kind == "response.output_text.delta":
+        return {"content": delta}
+    if kind == "response.reasoning_text.delta":
+        return {"reasoning": delta}
+    if kind == "content_block_delta":  # of Messages, with the field ``text`` or ``thinking``
+        return _object(delta)
+    if event.get("done") is False:  # Ollama's
+        return _object(event.get("message"))
+    choices = event.get("choices")
+    choice = _object(choices[0]) if isinstance(choices, list) and choices else {}
+    return {} if choice.get("finish_reason") else _object(choice.get("delta"))  # after the last one come the counts
+
+
 def _unwrapped(event: JSONObject) -> JSONObject:
     """The response in the last event of a Responses stream, or else the event itself."""
     return _object(event.get("response")) if event.get("type") in _LAST_RESPONSE_EVENTS else event

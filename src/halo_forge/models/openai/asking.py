@@ -21,6 +21,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Message, Prompt, Reply, Request
 from halo_forge.models.openai import servers
 from halo_forge.models.openai.checks import AnswerChecks
+from halo_forge.models.openai.early_stop import EarlyStop
 from halo_forge.models.openai.failures import EmptyAnswer, NoAnswer, RequestRejected, TransientError
 from halo_forge.models.openai.http import ServerClient
 from halo_forge.models.openai.kinds import OLLAMA, Api
@@ -75,6 +76,7 @@ class Asker:
         self.needs_context = form.model.kind is OLLAMA
         self._joins_indentation: bool | None = None
         self._testing_tokenizer = asyncio.Lock()
+        self._early_stop = EarlyStop(form.model, {**form.model.template_defaults, **settings.template_arguments})
 
     async def answer(self, request: Request) -> list[Reply]:
         """Get all samples of one request from the server, with retries.
@@ -220,7 +222,7 @@ class Asker:
                 self._url(form),
                 request_body(request, self._settings, form, max_tokens),
                 f"problem '{request.prompt.id}'",
-                partial(_reader, request, form, max_tokens),
+                partial(_reader, request, form, max_tokens, self._early_stop),
                 as_anthropic=form.api is Api.MESSAGES,
                 on_failure=on_failure,
             )
@@ -338,6 +340,8 @@ class Asker:
 
     def _reply(self, request: Request, offset: int, choice: Choice, form: RequestFormat) -> Reply:
         prompt, index, settings = request.prompt, request.first_index + offset, self._settings
+        if prompt.ending(form.style) is not None:
+            choice = self._early_stop.applied(prompt, choice)
         text, finish = choice.text, choice.finish
         if form.style is PromptStyle.CHAT:
             asked = "\n".join(message.content for message in prompt.messages)
@@ -369,13 +373,15 @@ class Asker:
         )
 
 
-def _reader(request: Request, form: RequestFormat, max_tokens: int) -> ReplyReader:
+def _reader(request: Request, form: RequestFormat, max_tokens: int, stop: EarlyStop | None = None) -> ReplyReader:
+    may_end_early = request.prompt.ending(form.style) is not None
     return ReplyReader(
         request.count,
         max_tokens,
         is_chat=form.style is PromptStyle.CHAT,
         is_ollama=form.model.kind is OLLAMA,
         has_tools=bool(request.prompt.tools),
+        ends_here=partial(stop.ends_here, request.prompt) if stop is not None and may_end_early else None,
     )
 
 

@@ -23,6 +23,7 @@ _TOKENS_PER_WORD = 0.8  # less than any tokenizer needs
 _SHORTEST_CUT = 200  # a truncated prompt keeps at least this many tokens; a lower count has another cause
 _SLACK = 4  # servers may stop this many tokens before or after the end of their context
 _EMPTY_THINKING = 4  # tokens of the thinking tags with nothing between them
+_WHOLE = (FinishReason.STOP, FinishReason.CODE)  # such an answer has got past any thinking
 _TRIES_TO_THINK = 3  # answers without thinking before an error; a model may skip it on an easy problem
 
 
@@ -70,9 +71,10 @@ class AnswerChecks:
         name = self.model_of(choice)
         found = {
             Anomaly.OTHER_MODEL: name is not None and self._is_other_model(name),
-            Anomaly.PROMPT_CUT: self._is_prompt_cut(choice, prompt),
+            Anomaly.PROMPT_CUT: not choice.is_estimated and self._is_prompt_cut(choice, prompt),
             Anomaly.CONTEXT_FULL: self._is_context_full(choice, max_tokens),
             Anomaly.THOUGHT_ANYWAY: self._thought_anyway(choice),
+            Anomaly.TOKENS_ESTIMATED: choice.is_estimated,
         }
         return tuple(anomaly for anomaly, is_found in found.items() if is_found)
 
@@ -113,7 +115,7 @@ class AnswerChecks:
             thought = _has_thought(choice)
             if thought and not self._switch_works:
                 raise self._ignored_option_error("--thinking off", "still thinks")
-            self._switch_works = self._switch_works or choice.finish is FinishReason.STOP
+            self._switch_works = self._switch_works or choice.finish in _WHOLE
             return thought
         # A hosted model may skip thinking at a low effort, and refuses an effort that it does not have.
         has_effort = settings.reasoning_effort not in (None, "none") and self._model.kind is not OTHER
@@ -121,7 +123,7 @@ class AnswerChecks:
             hidden = (choice.usage.completion or 0) > len(choice.text.encode(errors="replace")) + _EMPTY_THINKING
             self._switch_works = hidden or _has_thought(choice)
             # If the chat template opened the thinking, only the closing tag shows that the model thought.
-            is_whole = choice.finish is FinishReason.STOP or self._model.chat_template is not None
+            is_whole = choice.finish in _WHOLE or self._model.chat_template is not None
             self._answers_without_thinking += is_whole
             if self._answers_without_thinking >= _TRIES_TO_THINK and (error := self.missing_thinking_error) is not None:
                 raise error

@@ -2,7 +2,7 @@
 
 Each sample is a separate request with its own seed, so that a finished sample is delivered even if others fail. Only
 vLLM returns several samples of a prompt for one request: its choice i gets the seed plus i, as in `Prompt.seed_of`, and
-it reports the token ids of each choice.
+it reports the token ids of each choice. For a llama-server, `affinity` orders the samples so that its cache is of use.
 
 `asking` gets the samples of one request, `request_format` and `reply` write and read it, and `http` retries it. This
 module decides whether failures concern single samples or the whole run.
@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
@@ -32,6 +32,7 @@ from halo_forge.models.base import Capabilities, ModelInfo, SamplingSettings, sp
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.openai import servers
 from halo_forge.models.openai.address import Address
+from halo_forge.models.openai.affinity import SlotAffinity
 from halo_forge.models.openai.asking import Asker
 from halo_forge.models.openai.fingerprint import take_fingerprint
 from halo_forge.models.openai.http import RetryPolicy, ServerClient
@@ -96,8 +97,10 @@ class OpenAIEngine:
         form = _first_format(model, style, address, settings)
         form.chosen(self.settings)  # raises for settings that the server is known to ignore
         self._has_others = has_others
-        self._concurrency = model.kind.concurrency if concurrency is None else concurrency
         self._lanes = _lanes(model, address) if concurrency is None else concurrency
+        # A request that waits in the server's queue would get any slot, and not the one that has its prompt.
+        self._keeps_slots = model.slots is not None and self._lanes <= model.slots and not settings.reuses_prompts
+        self._concurrency = self._lanes if self._keeps_slots else concurrency or model.kind.concurrency
         self._is_hosted = model.kind is OTHER and not address.is_local and key is not None
         self._client = ServerClient(address, key, retry)
         self._asker = Asker(self._client, form, self.settings, chosen or {}, self._concurrency)
@@ -112,12 +115,20 @@ class OpenAIEngine:
         self._loop = EventLoopThread()
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
-        groups = chain.from_iterable(
+        with closing(self._replies(requests, cancel)) as samples:
+            yield from self._unless_all_fail(self._once_thinking_works(samples, cancel), cancel)
+
+    def _replies(self, requests: Iterable[Request], cancel: threading.Event) -> Generator[Reply, None, None]:
+        affinity = SlotAffinity(requests, self._concurrency) if self._keeps_slots else None
+        groups = affinity or chain.from_iterable(
             split_requests([request], partial(self._group_size, request.prompt)) for request in requests
         )
         pool = AsyncRequestPool(self._loop, groups, self._asker.answer, self._concurrency, cancel)
         with closing(pool.samples()) as samples:
-            yield from self._unless_all_fail(self._once_thinking_works(samples, cancel), cancel)
+            for sample in samples:
+                if affinity is not None:
+                    affinity.finished(sample)
+                yield sample
 
     def close(self) -> None:
         if not self._loop.loop.is_closed():
@@ -157,7 +168,8 @@ class OpenAIEngine:
     def _group_size(self, prompt: Prompt) -> int:
         settings = self.settings.of(prompt)
         may_be_greedy = settings.temperature < _GREEDY or "temperature" in (settings.left_to_server or ())
-        return 1 if may_be_greedy else min(self._asker.format.group, self._concurrency)
+        may_end_early = prompt.program_end is not None  # closing a stream ends all its samples
+        return 1 if may_be_greedy or may_end_early else min(self._asker.format.group, self._concurrency)
 
     def _once_thinking_works(self, samples: Iterable[Reply], cancel: threading.Event) -> Iterator[Reply]:
         """Yield the samples, but delay them while the server may be ignoring the thinking setting.

@@ -73,6 +73,8 @@ class RetryPolicy:
 class Reader(Protocol[T_co]):
     """Parses one reply of a server. Both methods raise `TransientError` if the reply is broken."""
 
+    is_done: bool  # whether the rest of a stream is not wanted
+
     def feed(self, event: JSONObject) -> None:
         """Parse one JSON object from the server: the next event of a streamed reply, or a whole unstreamed reply."""
 
@@ -82,6 +84,8 @@ class Reader(Protocol[T_co]):
 
 class _ObjectReader:
     """Reads a reply that is a single JSON object."""
+
+    is_done = False
 
     def __init__(self) -> None:
         self._content: JSONObject = {}
@@ -265,6 +269,8 @@ class ServerClient:
             attempt.is_streaming = True
             attempt.active_at = self._last_event = time.monotonic()
             self._feed(response, reader, raw, broken=AnswerFailed)
+            if reader.is_done:  # the connection is closed with the response, which makes the server stop
+                break
         return reader.finish(streamed=True)
 
     def _feed(

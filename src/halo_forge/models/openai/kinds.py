@@ -57,7 +57,7 @@ LLAMACPP = ServerKind(
         "top_k": 0,
         "min_p": 0.0,
         "repeat_penalty": 1.0,
-        "cache_prompt": False,  # reusing the cache of an earlier prompt changes the last digits
+        "cache_prompt": True,  # older builds compute each prompt again without it
     },
     think_budget="thinking_budget_tokens",
     continuing={},

@@ -10,17 +10,18 @@ Ollama aborts an answer that repeats one token. The text up to there is the mode
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 from halo_forge.models.messages import ToolCall
-from halo_forge.models.openai.api_readers import BROKEN_CALLS, LOOPED, READERS, Pieces, Received
+from halo_forge.models.openai.api_readers import BROKEN_CALLS, LOOPED, READERS, Pieces, Received, delta_of
 from halo_forge.models.openai.failures import (
     AnswerFailed,
     EmptyAnswer,
     one_line,
     reports_server_fault,
 )
-from halo_forge.models.openai.token_counts import read_usage
+from halo_forge.models.openai.token_counts import read_timings, read_usage
 from halo_forge.models.openai.tool_calls import UNPARSED_CALL
 from halo_forge.thinking import THINK, thinks
 from halo_forge.types import FinishReason, JSONObject
@@ -42,6 +43,7 @@ _FINISH_REASONS = {
 _END_OF_CONTEXT = ("model_length", "model_context_window_exceeded")  # Mistral, Anthropic
 _INTERRUPTED = re.compile("abort|cancel|timeout")  # by the server, for reasons of its own
 _LONGEST_NAME = 200
+_MOST_BYTES_PER_TOKEN = 4  # on average, in an answer with code
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +62,7 @@ class Choice:
     broken_call: str | None = None
     broken_call_text: str | None = None
     echo: JSONObject | None = None
+    is_estimated: bool = False  # whether the server has not counted `usage`
 
 
 class ReplyReader:
@@ -69,8 +72,20 @@ class ReplyReader:
     """
 
     def __init__(
-        self, count: int, max_tokens: int, *, is_chat: bool, is_ollama: bool = False, has_tools: bool = False
+        self,
+        count: int,
+        max_tokens: int,
+        *,
+        is_chat: bool,
+        is_ollama: bool = False,
+        has_tools: bool = False,
+        ends_here: Callable[[list[str], bool], bool] | None = None,
     ) -> None:
+        """`ends_here` gets the pieces of a single answer and whether it has reasoning, and may end its stream."""
+        self._ends_here = ends_here
+        self._streamed = Pieces()  # of that answer
+        self._timings: object = None  # llama-server's counts so far
+        self.is_done = False
         self._has_tools = has_tools
         self._count = count
         self._max_tokens = max_tokens
@@ -81,6 +96,10 @@ class ReplyReader:
 
     def feed(self, event: JSONObject) -> None:
         """Parse one JSON object from the server: the next event of a streamed reply, or a whole unstreamed reply."""
+        if self._ends_here is not None and (delta := delta_of(event)):
+            self._streamed.add(delta)
+            self._timings = event.get("timings")
+            self.is_done = self._ends_here(self._streamed.text, any(self._streamed.reasoning))
         for reader in self._readers:
             if reader.accepts(event):
                 reader.read(event)
@@ -89,6 +108,8 @@ class ReplyReader:
 
     def finish(self, *, streamed: bool) -> list[Choice]:
         """The answers in the order of their index, once the whole reply has been fed."""
+        if self.is_done:
+            return [self._ended_early()]
         for reader in self._readers:
             reader.finish()
         usage = read_usage(self._received.usage)
@@ -103,6 +124,28 @@ class ReplyReader:
         if streamed and not self._received.usage and any(pieces.reason is None for pieces in answers):
             raise AnswerFailed("the stream ended before the answer did")
         return [self._choice(pieces, usage) for pieces in answers[: self._count]]
+
+    def _ended_early(self) -> Choice:
+        """The answer of a stream that was closed. Its tokens are estimated unless the server has counted them."""
+        pieces, received = self._streamed, self._received
+        text, reasoning = "".join(pieces.text), "".join(pieces.reasoning)
+        ids = received.answers[0].token_ids
+        usage = read_usage(received.usage) if received.usage else read_timings(self._timings)
+        is_estimated = usage.completion is None and ids is None
+        if usage.completion is None:
+            # Most servers send an event for each token, and hosted ones an event for several.
+            at_least = len((reasoning + text).encode(errors="replace")) // _MOST_BYTES_PER_TOKEN
+            usage = replace(usage, completion=max(len(pieces.text), at_least) if ids is None else len(ids))
+        return Choice(
+            text,
+            FinishReason.CODE,
+            usage,
+            None if ids is None else tuple(ids),
+            reasoning=reasoning if reasoning.strip() else None,
+            model=_name(received.model),
+            provider=_name(received.provider),
+            is_estimated=is_estimated,
+        )
 
     def _choice(self, pieces: Pieces, usage: Usage) -> Choice:
         """One answer, given the `usage` of the whole reply."""

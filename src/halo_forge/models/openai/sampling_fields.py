@@ -46,8 +46,8 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
         for name, value in kind.extra_fields.items()
         if name not in unsent and name not in settings.in_use(OFF)
     }
-    if settings.reuses_prompts and "cache_prompt" in fields:
-        fields["cache_prompt"] = True
+    if settings.stop_after_code and kind is LLAMACPP:
+        fields["timings_per_token"] = True  # a stream that is closed never gets the counts at its end
     if settings.reuses_prompts and (api is Api.MESSAGES or model.is_openrouter):
         fields["cache_control"] = {"type": "ephemeral"}  # Claude's prompts are cached only on request
     if settings.offers_tools and api is Api.RESPONSES:

@@ -12,6 +12,14 @@ def read_usage(usage: JSONObject) -> Usage:
     return Usage(*_tokens(usage), cached=_cached_tokens(usage), cache_write=_written_tokens(usage))
 
 
+def read_timings(timings: object) -> Usage:
+    """The token counts in llama-server's ``timings``, which it can send with each token."""
+    computed, cached = count_in(timings, "prompt_n"), count_in(timings, "cache_n")
+    return Usage(
+        None if computed is None else computed + (cached or 0), count_in(timings, "predicted_n"), cached=cached
+    )
+
+
 def _tokens(usage: JSONObject) -> tuple[int | None, int | None, int | None]:
     """The tokens of the prompt, the generated ones including the reasoning, and those of the reasoning alone."""
     prompt = count_in(usage, "prompt_tokens", "input_tokens")

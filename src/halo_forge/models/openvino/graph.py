@@ -21,6 +21,7 @@ import torch
 from openvino import opset13 as ops
 from openvino.op import _PagedAttentionExtension as PagedAttention
 
+from halo_forge.models.base import common_length
 from halo_forge.models.openvino.export import GRAPH, LAYERS, Layer
 
 ROWS = 8  # the rows of a step are padded to a multiple of this, so that few different shapes occur
@@ -59,12 +60,17 @@ class Graph:
         )
         self.blocks = 0  # size of the pool, free blocks included
         self._free: list[int] = []
-        self._prompt: list[int] = []
+        self._prompt: list[int] = []  # the blocks of the last prompt
+        self._prompt_tokens: list[int] = []
 
     def prefill(self, tokens: list[int]) -> PrefilledBlocks:
         self._prompt = self.fitted(self._prompt, len(tokens))
-        for start in range(0, len(tokens), _CHUNK):
+        # Only whole chunks of the last prompt are kept, so that the sums are the same as without them.
+        kept = common_length(tokens, self._prompt_tokens) // _CHUNK * _CHUNK
+        self._prompt_tokens = []
+        for start in range(kept, len(tokens), _CHUNK):
             self.run(tokens[start : start + _CHUNK], [start], [self._prompt])
+        self._prompt_tokens = tokens
         return PrefilledBlocks(len(tokens), self._prompt)
 
     def logits(self, tokens: list[int]) -> Any:
@@ -101,7 +107,7 @@ class Graph:
 
     def empty(self) -> None:
         """Free the memory of all blocks. Existing tables become invalid."""
-        self.blocks, self._free, self._prompt = 0, [], []
+        self.blocks, self._free, self._prompt, self._prompt_tokens = 0, [], [], []
         for port in self._caches:
             self._request.set_tensor(port, openvino.Tensor(port.element_type, _shape_of(port, 0)))
 

@@ -22,7 +22,7 @@ import torch
 import transformers
 
 from halo_forge.errors import ModelError
-from halo_forge.models.base import SamplingSettings
+from halo_forge.models.base import SamplingSettings, common_length
 from halo_forge.models.directories import resolve
 from halo_forge.models.generation_loop import DecoderEngine
 from halo_forge.models.hub import fetch
@@ -40,6 +40,7 @@ from halo_forge.models.transformers.load import (
 from halo_forge.models.transformers.slots import ROWS, PrefilledCache, TorchSlots, prefill, unsupported_reason
 
 _SLOTS = {"cpu": 64, "cuda": 256}
+_WORTH_SHARING = 256  # tokens; a prompt that shares fewer with the last one is computed whole
 _CACHE_SHARE = 0.25  # of `free_memory` once the weights are loaded, for the keys and values of all slots
 
 
@@ -94,10 +95,19 @@ class _TorchDecoder:
     context: int
     _longest: int  # tokens of the longest sequence
     _count: int | None  # number of slots; `None` means as many as are fast and fit into memory
+    _last: tuple[list[int], PrefilledCache] | None = None  # the last prompt
 
     def prefill(self, tokens: list[int]) -> PrefilledCache:
-        prompt: PrefilledCache = prefill(self._model, tokens)
+        start = self._take_shared_start(tokens)
+        prompt: PrefilledCache = prefill(self._model, tokens, start)
+        self._last = tokens, prompt
         return prompt
+
+    def _take_shared_start(self, tokens: list[int]) -> PrefilledCache | None:
+        """What the last prompt has computed of this one. Otherwise its memory is freed."""
+        last, self._last = self._last, None
+        shared = 0 if last is None else common_length(tokens[:-1], last[0])
+        return last[1].first(shared) if last is not None and shared >= _WORTH_SHARING else None
 
     def slots(self, prompt: PrefilledCache) -> TorchSlots:
         if self._count is not None:
@@ -108,9 +118,10 @@ class _TorchDecoder:
         return TorchSlots(self._model, fitting - fitting % ROWS if fitting > ROWS else fitting)
 
     def fewer_slots(self, count: int) -> TorchSlots:
+        self._last = None
         torch.cuda.empty_cache()  # does nothing without a GPU
         return TorchSlots(self._model, count)
 
     def close(self) -> None:
-        self._model = None
+        self._model = self._last = None
         torch.cuda.empty_cache()

@@ -55,6 +55,12 @@ class PrefilledCache:
     layers: list[tuple[Any, Any]]
     linear: frozenset[int]
 
+    def first(self, tokens: int) -> PrefilledCache | None:
+        """The cache of the first `tokens` tokens; ``None`` with linear attention, whose states cannot go back."""
+        if self.linear:
+            return None
+        return PrefilledCache([(k[:, :, :tokens], v[:, :, :tokens]) for k, v in self.layers], self.linear)
+
     def slot_bytes(self, tokens: int) -> int:
         """The bytes of cache that one sequence (a slot) needs to hold `tokens` tokens."""
         return sum(
@@ -73,12 +79,14 @@ def cache_argument(model: Any) -> str:
 
 
 @torch.inference_mode()
-def prefill(model: Any, tokens: list[int]) -> PrefilledCache:
-    """Process a single prompt, so that nothing is padded."""
+def prefill(model: Any, tokens: list[int], start: PrefilledCache | None = None) -> PrefilledCache:
+    """Process a single prompt, so that nothing is padded. `start` has some of its first tokens already."""
     config = model.config.get_text_config()
     if _LINEAR not in _kinds(config):
         cache = transformers.DynamicCache()  # without a config it keeps all columns, even for sliding windows
-        _run(model, tokens, cache)
+        for index, (keys, values) in enumerate(() if start is None else start.layers):
+            cache.update(keys, values, index)
+        _run(model, tokens[cache.get_seq_length() :], cache)
         return PrefilledCache([(layer.keys, layer.values) for layer in cache.layers], frozenset())
     # The first step gets the last token again. That changes no keys, but it would update a linear state twice.
     cache = transformers.DynamicCache(config=config)
@@ -100,13 +108,13 @@ class TorchSlots:
     """A model and the cache for its sequences."""
 
     def __init__(self, model: Any, count: int) -> None:
-        """Set up a cache for `count` sequences, one per slot. Its memory is allocated by the first call of `place`."""
+        """Set up a cache for `count` sequences, one per slot. `place` allocates the memory that is needed."""
         self.count = count
         self._model = model
         self._config = model.config.get_text_config()
         self._cache_argument = cache_argument(model)
         self._layers: list[_Attention | _Linear] = []
-        self._columns = 0
+        self._rows = self._columns = 0
         self._view = _View()
 
     @torch.inference_mode()
@@ -114,13 +122,15 @@ class TorchSlots:
         """Copy a prompt into slot `row`, and reserve room for `tokens` tokens there."""
         if not self._layers:
             self._layers = [
-                (_Linear if index in prompt.linear else _Attention)(parts, self.count, self._view)
+                (_Linear if index in prompt.linear else _Attention)(parts, self._view)
                 for index, parts in enumerate(prompt.layers)
             ]
-        if tokens > self._columns:
-            self._columns = _round_up(tokens, _COLUMNS)
+        if row >= self._rows or tokens > self._columns:
+            if row >= self._rows:  # doubled, because each growth copies the cache
+                self._rows = min(self.count, max(2 * self._rows, _round_up(row + 1, ROWS)))
+            self._columns = max(self._columns, _round_up(tokens, _COLUMNS))
             for layer in self._layers:
-                layer.grow(self._columns)
+                layer.grow(self._rows, self._columns)
         for layer, parts in zip(self._layers, prompt.layers, strict=True):
             layer.place(row, parts)
 
@@ -191,13 +201,13 @@ class _Attention:
     is_compileable = False
     is_croppable = False
 
-    def __init__(self, parts: tuple[Any, Any], count: int, view: _View) -> None:
-        self.keys, self.values = (part.new_zeros((count, part.shape[1], 0, part.shape[3])) for part in parts)
+    def __init__(self, parts: tuple[Any, Any], view: _View) -> None:
+        self.keys, self.values = (part.new_zeros((0, part.shape[1], 0, part.shape[3])) for part in parts)
         self._view = view
         view.dtype = self.keys.dtype
 
-    def grow(self, columns: int) -> None:
-        self.keys, self.values = (_widened(part, columns) for part in (self.keys, self.values))
+    def grow(self, rows: int, columns: int) -> None:
+        self.keys, self.values = (_grown(part, rows, columns) for part in (self.keys, self.values))
 
     def place(self, row: int, parts: tuple[Any, Any]) -> None:
         for ours, given in zip((self.keys, self.values), parts, strict=True):
@@ -229,12 +239,13 @@ class _Attention:
 class _Linear:
     """The states of one layer with linear attention: of its convolution, and of its recurrence; one row a slot."""
 
-    def __init__(self, parts: tuple[Any, Any], count: int, view: _View) -> None:
-        self._states = tuple(part.new_zeros((count, *part.shape[1:])) for part in parts)
+    def __init__(self, parts: tuple[Any, Any], view: _View) -> None:
+        self._states = tuple(part.new_zeros((0, *part.shape[1:])) for part in parts)
         self._view = view
 
-    def grow(self, columns: int) -> None:
-        """Do nothing: the size of a state does not depend on the length of the sequence."""
+    def grow(self, rows: int, columns: int) -> None:
+        """Add rows. The size of a state does not depend on the length of the sequence."""
+        self._states = tuple(_grown(state, rows, state.shape[2]) for state in self._states)
 
     def place(self, row: int, parts: tuple[Any, Any]) -> None:
         for ours, given in zip(self._states, parts, strict=True):
@@ -254,11 +265,11 @@ class _Linear:
         return layer
 
 
-def _widened(part: Any, columns: int) -> Any:
+def _grown(part: Any, rows: int, columns: int) -> Any:
     # zeros, not uninitialised memory: a masked column has weight 0, but 0 times infinity is NaN
-    wide = part.new_zeros((*part.shape[:2], columns, part.shape[3]))
-    wide[:, :, : part.shape[2]] = part
-    return wide
+    grown = part.new_zeros((rows, part.shape[1], columns, *part.shape[3:]))
+    grown[: part.shape[0], :, : part.shape[2]] = part
+    return grown
 
 
 def _round_up(number: int, unit: int) -> int:

@@ -17,11 +17,13 @@ import traceback
 from collections.abc import Callable
 from typing import Any, TextIO
 
+from halo_forge.answers.extract.ending import FENCE_AND_LINE_BREAK
 from halo_forge.errors import first_line
 from halo_forge.models.base import wait_briefly
 from halo_forge.types import JSONObject
 
 Send = Callable[[JSONObject], None]
+_FENCE_CHARACTERS = 16  # a fence may start before the newest token
 
 
 def main() -> None:
@@ -57,6 +59,7 @@ class _Engine:
 
         self._send = send
         self._sampling = opening["sampling"]
+        self._watched: dict[int, int] = {}  # request -> the characters of its text that have been searched
         self._engine = LLMEngine.from_engine_args(EngineArgs(**opening["arguments"]))
         self._adapter: Any = None
         if opening["adapter"] is not None:
@@ -76,17 +79,30 @@ class _Engine:
                     return
                 self._receive(message)
             for output in self._engine.step():
-                if output.finished:
-                    answer = output.outputs[0]
-                    ids = [int(token) for token in answer.token_ids]
-                    self._send({"done": int(output.request_id), "ids": ids, "finish": answer.finish_reason})
+                self._report(output)
+
+    def _report(self, output: Any) -> None:
+        """Send a sample that is finished, or one that is watched and may have closed a code block."""
+        number, answer = int(output.request_id), output.outputs[0]
+        if output.finished:
+            self._watched.pop(number, None)
+            self._send({"done": number, "ids": list(map(int, answer.token_ids)), "finish": answer.finish_reason})
+        elif number in self._watched:
+            fences = FENCE_AND_LINE_BREAK.finditer(answer.text, max(0, self._watched[number] - _FENCE_CHARACTERS))
+            if any(fence.end() > self._watched[number] for fence in fences):
+                self._send({"so_far": number, "ids": list(map(int, answer.token_ids))})
+            self._watched[number] = len(answer.text)
 
     def _receive(self, message: JSONObject) -> None:
         from vllm import SamplingParams
 
         if "drop" in message:
             self._engine.abort_request([str(number) for number in message["drop"]])
+            for number in message["drop"]:
+                self._watched.pop(number, None)
             return
+        if message.get("watch"):
+            self._watched[message["ask"]] = 0
         settings = SamplingParams(**self._sampling, **message["sampling"])
         (prompt,) = self._engine.renderer.render_cmpl([{"prompt_token_ids": message["prompt"]}])
         self._engine.add_request(str(message["ask"]), prompt, settings, lora_request=self._adapter)

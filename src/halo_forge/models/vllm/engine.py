@@ -228,7 +228,8 @@ class _VllmRequestPool(RequestPool):
             "seed": request.prompt.seed_of(request.first_index),
             "stop": stops,
         }
-        self._process.send({"ask": request_id, "prompt": prompt, "sampling": sampling})
+        is_watched = request.prompt.ending(self._tokenizer.style) is not None
+        self._process.send({"ask": request_id, "prompt": prompt, "sampling": sampling, "watch": is_watched})
 
     def _stop(self) -> None:
         if self._waiting:
@@ -242,9 +243,12 @@ class _VllmRequestPool(RequestPool):
             return None
         if "failed" in message:
             return EngineError(f"vLLM failed: {message['failed']}")
-        if message["done"] not in self._waiting:  # an earlier pass dropped the request
+        number = message.get("done", message.get("so_far"))
+        if number not in self._waiting:  # it was dropped
             return None
-        request, prompt = self._waiting.pop(message["done"])
+        if (stopped_after_code := self._stop_after_code(number, message["ids"])) is not None or "so_far" in message:
+            return stopped_after_code
+        request, prompt = self._waiting.pop(number)
         if message["finish"] not in ("stop", "length"):  # the text is cut short, and not by the model
             return EngineError(f"vLLM ended a sample of problem '{request.prompt.id}' with '{message['finish']}'")
         ids, stopped = message["ids"], message["finish"] == "stop"
@@ -258,6 +262,18 @@ class _VllmRequestPool(RequestPool):
         if (cut := truncate_at_stop(prefix + text, stops)) is not None:
             text, stopped = cut.removeprefix(prefix), True
         return tokenizer.to_reply(request, prompt, ids, text, FinishReason.STOP if stopped else FinishReason.LENGTH)
+
+    def _stop_after_code(self, number: int, ids: list[int]) -> Reply | None:
+        """End a sample if its prompt wants that, and these tokens have a complete program."""
+        (request, prompt), tokenizer = self._waiting[number], self._tokenizer
+        ending = request.prompt.ending(tokenizer.style)
+        cut = None if ending is None else ending.cut(tokenizer.whole_text(prompt, ids))
+        if cut is None:
+            return None
+        del self._waiting[number]
+        self._process.send({"drop": [number]})
+        text = cut.removeprefix(tokenizer.think_prefix(prompt))
+        return tokenizer.to_reply(request, prompt, ids, text, FinishReason.CODE)
 
 
 def _default_dtype(config: Any, weights: Checkpoint, device: str) -> str:

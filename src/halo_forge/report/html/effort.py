@@ -83,6 +83,7 @@ def _effort(row: Row) -> Iterator[tuple[str, str]]:
         for name, number in (
             ("of them thinking", tokens.thinking),
             ("tokens/s", tokens.per_second),
+            ("samples with estimated tokens and cost", tokens.estimated or None),
             ("cut at the token limit", None if isinstance(result, AfterTries) else tokens.truncated),
         ):
             if number is not None:

@@ -1,0 +1,66 @@
+"""Works out from the texts of a run what ``--stop-after-code`` would have done.
+
+The tokens are an estimate, because the model's tokenizer may be behind a server. An answer's counted tokens are divided
+in the proportion of its words, numbers and signs.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+
+from halo_forge import thinking
+from halo_forge.answers.extract.ending import FENCE_AND_LINE_BREAK, ProgramEnd
+from halo_forge.result import AfterCode
+from halo_forge.types import JSONObject, Problem, Sample, SampleForm
+
+# Roughly one token each: " word", "Camel", "_part", a digit, up to two signs, or a line break with its indentation.
+_PIECE = re.compile(r" ?[A-Z]?[a-z]{1,9}| ?[A-Z]{1,3}|\d| ?[^\w\s]{1,2}|\s+|.")
+
+
+def could_stop_after_code(run: JSONObject) -> bool:
+    """Whether a run with these settings lacks the option, and would take it."""
+    sampling = run.get("sampling")
+    if not sampling or "protocol" in run or run["model"].get("prompt_style") == "completion":
+        return False
+    return not sampling.get("stop_after_code") and "agent" not in sampling
+
+
+@dataclass(slots=True)
+class AfterCodeTally:
+    """Running counts of the answers that go on after their program."""
+
+    _tokens: float = 0.0
+    _samples: int = 0
+    _other_programs: int = 0
+    _endings: dict[str, ProgramEnd | None] = field(default_factory=dict)
+
+    def add(self, problem: Problem, sample: Sample) -> None:
+        """Count a sample of `problem`."""
+        text = sample.text
+        if not sample.n_tokens or sample.form is not SampleForm.SOLUTION:
+            return
+        if not FENCE_AND_LINE_BREAK.search(text.rstrip()):  # quick, for the answers that end with their only block
+            return
+        if problem.id not in self._endings:
+            self._endings[problem.id] = ProgramEnd.of(problem)
+        ending = self._endings[problem.id]
+        if ending is None or (cut := ending.cut(text)) is None or not text[len(cut) :].strip():
+            return
+        if sample.think_tokens:
+            tokens, counted = sample.n_tokens - sample.think_tokens, text[thinking.answer_start(text) :]
+        else:
+            tokens, counted = sample.n_tokens, (sample.reasoning or "") + text
+        self._tokens += tokens * _pieces(text[len(cut) :]) / _pieces(counted)
+        self._samples += 1
+        self._other_programs += ending.program(cut) != ending.program(text)
+
+    def count(self) -> AfterCode | None:
+        """The counts for the result; ``None`` if no answer would have been shorter."""
+        if not self._samples:
+            return None
+        return AfterCode(samples=self._samples, tokens=max(0, round(self._tokens)), other_programs=self._other_programs)
+
+
+def _pieces(text: str) -> int:
+    return len(_PIECE.findall(text))
