@@ -44,6 +44,11 @@ CODE = Problem("code", 'def add(a, b):\n    """', Language.PYTHON, prompt_is_cod
 Opener = Callable[[SamplingSettings], Sampler]
 
 
+def without_cache(settings: SamplingSettings) -> SamplingSettings:
+    """The settings with which a llama-server's text does not depend on the prompts that it had before."""
+    return replace(settings, request_fields={"cache_prompt": False})
+
+
 @pytest.fixture(scope="module")
 def talkative_file(model_path: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A GGUF file of a model whose words are known: it is for completions, of which it matters what they say."""
@@ -89,7 +94,7 @@ def opener(request: pytest.FixtureRequest, engine: str) -> Iterator[Opener]:
 
     def openai(settings: SamplingSettings) -> Sampler:
         address = parse_address(model("server", settings), {})
-        return SingleTurn(OpenAIEngine(address, settings, key=LLAMA_KEY))
+        return SingleTurn(OpenAIEngine(address, without_cache(settings), key=LLAMA_KEY))
 
     def transformers(settings: SamplingSettings) -> Sampler:
         from halo_forge.models.transformers.engine import TransformersEngine
@@ -451,7 +456,9 @@ def test_the_server_says_what_llama_cpp_says_in_process(
     requests = [GenerationRequest(problem, 0, 1) for problem in (*PROBLEMS, CODE)]
     with (
         contextlib.closing(SingleTurn(LlamaCppEngine(file, settings, LONGEST_PROMPT))) as inside,
-        contextlib.closing(SingleTurn(OpenAIEngine(parse_address(address, {}), settings, key=LLAMA_KEY))) as outside,
+        contextlib.closing(
+            SingleTurn(OpenAIEngine(parse_address(address, {}), without_cache(settings), key=LLAMA_KEY))
+        ) as outside,
     ):
         # A server does not say how much of it was thinking, but does say that nothing came from its cache.
         of_a_server = {"think_tokens": None, "cached_tokens": 0, "model": file.name}

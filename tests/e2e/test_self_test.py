@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
@@ -48,6 +49,17 @@ def test_a_wrong_merge_is_named(halo: CommandLine) -> None:
     answer = halo("doctor", "--gpu", env={"PYTHONPATH": str(halo.directory)})
     assert answer.status == 1
     assert "Failed: merging. Please paste this report" in answer.out
+
+
+@pytest.mark.engines("transformers")
+def test_a_fault_that_begins_at_token_600_is_named(tmp_path: Path) -> None:
+    test = parts.SelfTest(tmp_path, False, lambda event: None, threading.Event())
+    config = tmp_path / "tiny" / "config.json"  # the same model, but no token sees more than 600 others
+    forgetful = {"model_type": "mistral", "architectures": ["MistralForCausalLM"], "sliding_window": 600}
+    config.write_text(json.dumps(json.loads(config.read_text()) | forgetful))
+    check = test.engine("transformers")
+    assert not check.works
+    assert check.found.startswith("right up to 490 tokens, but wrong after prompts of 900, 2100, 4200 tokens")
 
 
 @pytest.mark.parametrize(

@@ -34,7 +34,7 @@ MODELS = {
     "unanswered": (THOUGHT,),
 }
 """What each model writes, token by token, after a prompt that has opened its thinking."""
-_SPARE_TOKENS = ("\u0120return", "def", "for", "\u0120the", "\u0120of")  # they get other texts
+SPARE_TOKENS = ("\u0120return", "def", "for", "\u0120the", "\u0120of")  # they get other texts
 TEMPLATE = """\
 {%- if tools %}<|im_start|>system
 {% for tool in tools %}{{ tool | tojson }}{% endfor %}<|im_end|>
@@ -94,9 +94,7 @@ def write_models(source: Path, folder: Path) -> None:
     for name, texts in MODELS.items():
         tokens = [text.replace(" ", "\u0120").replace("\n", "\u010a") for text in texts]
         shares = {last: {following: 1.0} for last, following in pairwise(["", *tokens, "<|im_end|>"])}
-        talkative_gguf(
-            source, folder / f"{name}.gguf", shares, dict(zip(_SPARE_TOKENS, tokens, strict=False)), TEMPLATE
-        )
+        talkative_gguf(source, folder / f"{name}.gguf", shares, dict(zip(SPARE_TOKENS, tokens, strict=False)), TEMPLATE)
 
 
 @contextlib.contextmanager

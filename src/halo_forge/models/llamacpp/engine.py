@@ -121,6 +121,8 @@ class LlamaCppEngine:
         self._slots = options.slots or _slots(slot_bytes, file_size(path), gpus)
         self._prompts = GgufPrompts(path, header, options, settings)
         self._style = self._prompts.choice.style
+        # Whether a token's sums are kept independent of the batch. That costs little, also where it is not promised.
+        self._keeps_sums = not (gpus or options.flash_attention or options.kv_unified)
         backend = f"[{gpus[0].backend}]" if gpus else ""
         self.capabilities = Capabilities(self._slots, self._context, _TOOL_ADVICE, polls=True)
         self.info = ModelInfo(
@@ -129,8 +131,7 @@ class LlamaCppEngine:
             engine=build.engine,
             engine_version=f"{build.program}{backend} {build.version}{options.shown}",
             sha256=sha256_of(path),
-            deterministic=build.is_pinned
-            and not (gpus or header.has_plain_floats or options.flash_attention or options.kv_unified),
+            deterministic=build.is_pinned and self._keeps_sums and not header.has_plain_floats,
         )
         self._model: RunningModel | None = None
         self._cache: PromptCache | None = None  # not for conversations, which have their slots
@@ -151,7 +152,7 @@ class LlamaCppEngine:
             self.on_processors = self._model.placement.device == "CPU"
             repeats_first_texts = self.info.deterministic and self.settings.has_first_prompts
             if not (self.settings.reuses_prompts or repeats_first_texts):
-                self._cache = PromptCache(self._model, self._slots, is_exact=self.info.deterministic)
+                self._cache = PromptCache(self._model, self._slots, is_exact=self._keeps_sums)
         return self._model.placement
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
@@ -222,7 +223,7 @@ class LlamaCppEngine:
         (of_start, of_prompt), start = request.snapshots, request.prompt.shared_start(text)
         # If a seed has to fix the text, the way of computing must not depend on the number of samples.
         is_sampled = self.settings.of(request.prompt).temperature > 0
-        is_repeated = is_sampled if self.info.deterministic else of_prompt.is_wanted
+        is_repeated = is_sampled if self._keeps_sums else of_prompt.is_wanted
         if not start and not is_repeated:
             return []
         tokens = model.prompt_tokens(text)
@@ -274,7 +275,7 @@ class LlamaCppEngine:
             if self._cache is not None and isinstance(request, _CachedRequest):
                 stages = self._stages(model, request, text)
                 slot = reserved.enter_context(self._cache.slot_with(stages))
-                body |= {"id_slot": slot, "cache_prompt": bool(stages) or not self.info.deterministic}
+                body |= {"id_slot": slot, "cache_prompt": bool(stages) or not self._keeps_sums}
                 if stages and self._cache.may_overlap(slot):
                     next_prompt_may_start()
             if not stopped():
