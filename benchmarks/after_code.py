@@ -35,7 +35,9 @@ def row(judge: hf.Judge, tokenizer: Tokenizer, problem_file: Path, answer_file: 
         tokens += count
         saved += count - len(tokenizer.encode(cut).ids)
         if ending.program(cut) != ending.program(text):
-            before, after = (judge.submit_sample(problem, Sample(problem.id, 0, one)).result().passed for one in (text, cut))
+            before, after = (
+                judge.submit_sample(problem, Sample(problem.id, 0, one)).result().passed for one in (text, cut)
+            )
             changed, lost, gained = changed + 1, lost + (before > after), gained + (after > before)
     estimate = found.tokens if (found := tally.count()) else 0
     shares = f"{saved / tokens:.1%} | {estimate / tokens:.1%}"

@@ -329,6 +329,7 @@ class Problem:
             is smaller for the commit's ancestors.
         own_work: the `work` of any other kind of task. Only the released kinds have fields of their own.
         prompt_seems_code: whether the prompt is plainly the start of the program, although its file does not say so.
+        suffix: the code after the answer, which then fills the gap between `prompt` and this (fill-in-the-middle).
         group: problems of one group count as one observation in intervals and comparisons.
         shared_characters: the length of the start of `prompt` that other problems have too.
         prompt_tokens: the length of a prompt that is long on purpose. A model whose context is too short for it does
@@ -371,6 +372,7 @@ class Problem:
     metadata: Mapping[str, str | int] = field(default_factory=dict, compare=False)
     own_work: Work | None = None
     prompt_seems_code: bool = False
+    suffix: str | None = None
     group: str | None = None
     shared_characters: int = 0
     prompt_tokens: int | None = None
@@ -382,7 +384,7 @@ class Problem:
 
     def program_of(self, text: str, form: SampleForm = SampleForm.COMPLETION) -> str:
         """The whole program for an answer's code. This is the one place that joins the prompt and a completion."""
-        return self.prompt + text if form is SampleForm.COMPLETION else text
+        return self.prompt + text + (self.suffix or "") if form is SampleForm.COMPLETION else text
 
     def given_code(self, form: SampleForm) -> str | None:
         """The start of the program that the problem gives to an answer of this form; ``None`` if there is none."""
@@ -465,7 +467,7 @@ class Problem:
             **_unless(None, custom=self.custom and _pick(self.custom, "command", "files")),
             **_unless(None, project=self.work and self.work.identity()),
             **_unless(None, blank=self.blank and _pick(self.blank, "name", "line", "roots")),
-            **_unless(None, tests=self.tests, entry_point=self.entry_point, preamble=self.preamble),
+            **_unless(None, tests=self.tests, entry_point=self.entry_point, preamble=self.preamble, suffix=self.suffix),
             **_unless(Framework.ASSERTS, framework=self.framework),
             **_unless(False, prompt_is_code=self.prompt_is_code, limit_per_test=self.limit_per_test),
             **_unless(False, any_language=self.any_language),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ import pytest
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
 from halo_forge.problems.exercism import polyglot
+from halo_forge.problems.pinned import PinnedRepository
 from halo_forge.problems.projects.tree import read_tree
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.verdict import judge
@@ -149,13 +151,13 @@ def test_polyglot_is_fetched_once_and_checked(monkeypatch: pytest.MonkeyPatch, t
     tree, asked = read_tree(tmp_path / "set"), list[str]()
     whole = packed("top", {**tree.files, "../outside": b""})
     served = {"/whole": whole, "/cut": whole[:200], "/other": packed("top", {**tree.files, "README.md": b""})}
-    monkeypatch.setattr(polyglot, "_DIGEST", tree.digest)
+    monkeypatch.setattr(polyglot, "_PINNED", replace(polyglot._PINNED, digest=tree.digest))
     with file_server(served, asked) as address:
         for path, says in {"/cut": "", "/other": "not those of the commit", "/none": "HTTP 404"}.items():
-            monkeypatch.setattr(polyglot, "_URL", address + path)
+            monkeypatch.setattr(PinnedRepository, "url", address + path)
             with pytest.raises(ProblemFileError, match=f"can't be fetched: .*{says}.*; try again"):
                 load_problems("polyglot")
-        monkeypatch.setattr(polyglot, "_URL", f"{address}/whole")
+        monkeypatch.setattr(PinnedRepository, "url", f"{address}/whole")
         assert load_problems("polyglot").hash == load_problems(str(tmp_path / "set")).hash
         rust = load_problems("polyglot:rust")
         with pytest.raises(ProblemFileError, match="no language 'ruby'; there are: cpp, go"):

@@ -285,3 +285,17 @@ def test_an_agent_can_run_the_project_and_finds_neither_tests_nor_original(
     assert [message["content"] for message in record["messages"][3::2]] == ["exit status 0\n1\n", "exit status 0\nA!\n"]
     assert "code block" not in record["messages"][1]["content"]
     assert record["passed"]
+
+
+def test_a_completion_model_fills_a_body_from_a_part_of_its_file(made: Made) -> None:
+    assert made.again("-o", "gaps", "--fill-in", "64", "--limit", "2").status == 0
+    assert "was made with other --fill-in" in made.again("-o", "gaps").complaint
+    problems = load_problems(str(made.halo.directory / "gaps")).problems
+    for problem in problems:
+        assert len(problem.prompt) + len(str(problem.suffix)) <= 3 * 64
+        assert str(problem.reference_program).encode() in FILES[problem.project.editable[0]]
+    answers = [(one.id, text) for one in problems for text in (one.solution, "", "    return (")]
+    made.halo.write("gaps.jsonl", *({"problem_id": name, "text": text} for name, text in answers))
+    run = made.halo("benchmark", "run", "-m", "scripted:gaps.jsonl", "-p", "./gaps", "-n", "3", "-o", "gaps.json")
+    assert run.status == 0, run.err
+    assert {(one["c"], one["compiled"]) for one in made.halo.json("gaps.json")["problems"].values()} == {(1, 2)}

@@ -88,6 +88,9 @@ class Auditor:
         if problem.test_style is TestStyle.COMPILE:
             found.findings[AuditFinding.NO_TESTS] = "every answer that compiles passes"
             return found
+        if problem.suffix is not None:
+            self._empty_gap(problem, found)
+            return found
         if problem.is_tree:
             self._untouched(problem, found)
             return found
@@ -115,6 +118,11 @@ class Auditor:
             is_alike = (first.outcome, first.tests_passed) == (second.outcome, second.tests_passed)
             found.findings[AuditFinding.REFERENCE_FAILS if is_alike else AuditFinding.FLAKY] = worse.detail
         return worse
+
+    def _empty_gap(self, problem: Problem, found: ProblemAudit) -> None:
+        """A gap has no other trivial answer. It gets no mutants, which would mostly change the given code."""
+        if judge(self._verifier, problem, Sample(problem.id, 0, "", SampleForm.COMPLETION)).passed:
+            found.findings[AuditFinding.EMPTY_PASSES] = "the program passes with an empty gap"
 
     def _untouched(self, problem: Problem, found: ProblemAudit) -> None:
         """Judge the project's unchanged files. Without a reference solution, only this can reveal a broken project."""

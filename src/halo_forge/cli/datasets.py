@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 from collections import Counter
 
+from halo_forge._util.text import natural_order
 from halo_forge.cli.terminal import out
 from halo_forge.errors import UserError
-from halo_forge.problems import load_problems, problem_set_names, swe_bench
+from halo_forge.problems import infilling, load_problems, problem_set_names, swe_bench
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
+from halo_forge.problems.gaps import shown_prompt
 from halo_forge.report.terminal import plain_table
 
 _MAX_PROMPT_CHARS = 200  # characters of a prompt, at most
@@ -25,7 +27,11 @@ def list_sets() -> None:
         languages = Counter(problem.language.value for problem in problems.problems)
         categories = {problem.category for problem in problems.problems if problem.category is not None}
         table.add_row(
-            name, str(len(problems.problems)), ", ".join(languages), ", ".join(sorted(categories)), problems.source
+            name,
+            str(len(problems.problems)),
+            ", ".join(languages),
+            ", ".join(sorted(categories, key=natural_order)),
+            problems.source,
         )
     out().print(table)
     table = plain_table("set", "problems", "download", "licence", "from")
@@ -43,6 +49,7 @@ def list_sets() -> None:
     out().print("\nFor training, from the hub too; NAME:test is the test split (docs/reference/datasets.md):\n")
     out().print(table, soft_wrap=True)
     out().print(f"\nFrom GitHub: {polyglot.NAME}[:LANGUAGE], Aider's exercises (docs/reference/polyglot.md).")
+    out().print(f"For fill-in-the-middle: {infilling.NAME}[:VARIANT], also from GitHub (docs/reference/infilling.md).")
     instances = " and ".join(f"{name} ({found.size})" for name, found in swe_bench.SETS.items())
     out().print(f"Issues of real repositories: {instances} (docs/reference/swe-bench.md).")
     out().print(
@@ -77,7 +84,7 @@ def show_problem(problem_set: str, problem_id: str) -> None:
         raise UserError(f"{problem_set} has no problem '{problem_id}'; halo-forge data show {problem_set} lists them")
     console = out()
     console.print(f"{problem.id}  {problem.language.value}  {problem.category or ''}  {problem.difficulty or ''}")
-    parts = {"prompt": problem.prompt, "tests": problem.tests, "reference solution": problem.solution}
+    parts = {"prompt": shown_prompt(problem), "tests": problem.tests, "reference solution": problem.solution}
     for role, checker in (("checker", problem.checker), ("interactor", problem.interactor)):
         if checker is not None:
             parts[f"{role} ({checker.convention.value})"] = checker.files.get(checker.main)

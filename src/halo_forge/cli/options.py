@@ -242,6 +242,14 @@ class SamplingOptions(Options):
     stop_after_code: Annotated[
         bool, Option("--stop-after-code", help="End a chat answer after its first complete program, to save tokens.")
     ] = False
+    fim_template: Annotated[
+        str | None,
+        Option(
+            metavar="NAME",
+            help="For problems with a suffix: a template's name, or a text with {prefix} and {suffix}.",
+            show_default="by the model's tokens",
+        ),
+    ] = None
     few_shot: Annotated[
         str | None,
         path_option(

@@ -19,6 +19,7 @@ from halo_forge.errors import Cancelled, JudgeError, UserError
 from halo_forge.events import Event, Note, ignore
 from halo_forge.hosts.host import Host
 from halo_forge.hosts.room import room
+from halo_forge.problems.gaps import refuse_gaps
 from halo_forge.rewards.settings import check_forgeable
 from halo_forge.runs.agent import agent_solver
 from halo_forge.runs.episodes import open_workspaces
@@ -145,6 +146,7 @@ class Episodes:
 def open_episodes(spec: RunSpec, allow_in_process: bool) -> Iterator[Episodes]:
     """Open what a run of `spec` would. Raises `UserError` if that run could not start."""
     problems = choose_problems(spec).problems
+    refuse_gaps(problems.problems, "an environment for agents")
     for problem in problems.problems:
         check_forgeable(problem, allow_in_process=allow_in_process)
     solver = agent_solver(spec, ignore)  # its notes are about sampling and prices, which are the trainer's business

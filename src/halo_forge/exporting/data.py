@@ -19,6 +19,7 @@ from halo_forge.exporting.sources import Source, count_test_problems, load_sourc
 from halo_forge.exporting.spec import DataExport, ExportSpec
 from halo_forge.exporting.writing import check_output, staging_folder, write_rows
 from halo_forge.problems import ProblemSet, load_problems
+from halo_forge.problems.gaps import refuse_gaps
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.raft.forgeable import without_forgeable
 from halo_forge.runs.inputs import read_ids
@@ -104,6 +105,7 @@ def _warn_of_inferred(count: int, listener: Listener) -> None:
 def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) -> Iterator[Row]:
     name, only = str(spec.sources[0]), read_ids(spec.only)
     problem_set = load_problems(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
+    refuse_gaps(problem_set.problems, "data export")
     _guard_test_problems(problem_set, None, spec, listener)
     # The rewards refuse every problem that is marked `in_process`, not only those of a repository.
     problems = [problem for problem in problem_set.problems if spec.allow_in_process or not problem.in_process]

@@ -20,9 +20,10 @@ from halo_forge.errors import ProblemFileError, ResultFileError, UserError, quot
 from halo_forge.events import Listener, Note
 from halo_forge.exporting.spec import ExportSpec
 from halo_forge.exporting.writing import refuse_input
-from halo_forge.problems import ProblemSet, composed, humaneval, load_problems, swe_bench
+from halo_forge.problems import ProblemSet, composed, humaneval, load_problems, long_context, swe_bench
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
+from halo_forge.problems.gaps import refuse_gaps
 from halo_forge.problems.registry import names, set_name
 from halo_forge.raft.execute import TRAINING_SETS
 from halo_forge.raft.plan import RunPaths
@@ -80,6 +81,8 @@ def _check_exportable(result: Result) -> None:
     path = quote_path(result.path)
     if result.problems is None or result.path.endswith(".jsonl") or not RunFiles.of(Path(result.path)).samples.exists():
         raise ResultFileError(f"{path} is not a result with its samples beside it; give the .json file of a whole run")
+    if result.setting("sampling", "fim_template") is not None:
+        raise UserError(f"data export is not for fill-in-the-middle, which {path} has measured; leave it out")
     if result.setting("protocol") is not None:
         raise UserError(f"{path} was made with --protocol, and a model would learn that harness's prompt; leave it out")
 
@@ -95,6 +98,7 @@ def _problems_of(result: Result, ids: list[str], spec: ExportSpec) -> ProblemSet
             failure = failure or error
         else:
             refuse_input(Path(spec.output), typed)
+            refuse_gaps(problem_set.problems, "data export")
             return problem_set
     raise failure or UserError(f"{quote_path(result.path)} does not say where its problems ({name}) are; {_ADVICE}")
 
@@ -114,8 +118,8 @@ def _load_matching(result: Result, typed: str, ids: list[str]) -> ProblemSet:
 
 def _candidates(result: Result, name: str) -> Iterator[str]:
     """What ``--prompts`` may have been for a set of this name. A result stores no path, because people publish it."""
-    if (size := re.fullmatch(rf"{composed.NAME}-(\d+)", name)) is not None:
-        yield f"{composed.NAME}:{size[1]}"
+    if (sized := re.fullmatch(rf"({composed.NAME}|{long_context.NAME})-(\d+)", name)) is not None:
+        yield f"{sized[1]}:{sized[2]}"
     known = (*DATA_SETS, *BENCHMARKS, polyglot.NAME, *swe_bench.SETS, *names())
     yield from (typed for typed in known if _name_of_known_set(typed) == name)
     folder = Path(result.path).absolute().parent

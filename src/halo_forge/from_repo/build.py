@@ -73,8 +73,8 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
 def _wants_commits(request: SetRequest) -> bool:
     """Whether the user asks for commits, or the names of the files show that there is no Python function to use."""
     spec = request.spec
-    if spec.commits or spec.show_tests or spec.test is not None or spec.describe is not None:
-        return True
+    if spec.asks_for_commits or spec.fill_in is not None:
+        return spec.asks_for_commits
     if not request.history.tracked:
         return request.history.refusal is not None and not any(request.root.rglob("*.py"))
     paths = request.history.tracked | request.history.untracked
@@ -114,12 +114,13 @@ def _make_from_functions(
     snapshot = read_repository(root, history)
     tree, tests = snapshot.tree, request.tests
     inputs = {"files": tree.digest, "packages": python.packages, "--since": since and str(since), "--tests": tests}
+    inputs |= {"--fill-in": spec.fill_in}
     with open_judge(replace(spec.judge_config(), python=environment), cancel) as opened:
         checkout = Checkout(opened.context, python, tree, import_roots(root, tree, python), (root, output))
         modules = read_modules(checkout)
         functions = functions_of(modules)
         documented = _documented(functions, modules)
-        if not documented and history.tracked:
+        if not documented and history.tracked and spec.fill_in is None:
             note("no Python function has a docstring, so the tasks are made from commits")
             return None
         if not documented:
@@ -140,7 +141,14 @@ def _make_from_functions(
                 note("the cache can't be written, so runs of this set need --python again")
             shown = {path: module for path, module in modules.items() if path not in found.of_tests}
             maker = _ProblemMaker(
-                checkout, shown, documented, found, history, since, ".".join(python.version.split(".")[:2])
+                checkout,
+                shown,
+                documented,
+                found,
+                history,
+                since,
+                ".".join(python.version.split(".")[:2]),
+                spec.fill_in,
             )
             decided = folder.problems.keys() | folder.left_out.keys()
             waiting = [one for one in functions if one.id not in decided and one.module.path in shown]
@@ -173,6 +181,7 @@ class _ProblemMaker:
     history: History
     since: date | None
     python: str
+    fill_in: int | None
 
     def unfit(self, function: Function) -> LeftOut | None:
         """Why a function cannot become a problem, if that is clear without running it; otherwise ``None``."""
@@ -203,6 +212,7 @@ class _ProblemMaker:
         if isinstance(screened, LeftOut):
             return screened
         day = self._written(function)
+        stored = blank.model_copy(update={"fill_in": self.fill_in}).model_dump(exclude_none=True)
         return {
             "id": function.id,
             "category": function.module.name,
@@ -211,7 +221,7 @@ class _ProblemMaker:
             "in_process": screened.in_process,
             "time_limit": screened.limits.cpu_s,
             "prompt": function_prompt(function, self.modules, self.python, self.survey.exceptions.get(function.id, ())),
-            "repo_function": {**blank.model_dump(), "tests": parts_of(screened)[0].expected_tests},
+            "repo_function": {**stored, "tests": parts_of(screened)[0].expected_tests},
         }
 
     def _written(self, function: Function) -> date | None:

@@ -12,7 +12,7 @@ from pydantic import model_validator
 
 from halo_forge.errors import UserError
 from halo_forge.problems.selection import Selection
-from halo_forge.runs.fields import PathName, option, parsed_by, several
+from halo_forge.runs.fields import PathName, between, option, parsed_by, several
 from halo_forge.runs.spec import JudgingSettings
 
 NOT_FOR_FROM_REPO = ("verifier", "time_limit", "memory_limit", "compile_flags", "cluster")
@@ -28,6 +28,7 @@ class FromRepoSettings(JudgingSettings):
         tests: the files or directories of the tests to use; if empty, those that the test runner finds.
         describe: the model that writes the description of each task. It implies `commits`.
         show_tests: whether an agent gets the tests that judge it. It implies `commits`.
+        fill_in: makes each function a gap for a completion model, which gets so many tokens of the file around it.
         fresh: whether to replace a set that is in `output`.
     """
 
@@ -39,6 +40,7 @@ class FromRepoSettings(JudgingSettings):
     tests: Annotated[Sequence[PathName], parsed_by(several)] = ()
     describe: PathName | None = None
     show_tests: bool = False
+    fill_in: Annotated[int | None, between(64, 1_000_000, "tokens")] = None
     fresh: bool = False
 
     @model_validator(mode="after")
@@ -47,8 +49,15 @@ class FromRepoSettings(JudgingSettings):
             raise UserError(f"{option(name)} is for judging answers, not for making a set; leave it out")
         if self.test is not None and not self.test.strip():
             raise UserError("--test is empty; give a command that runs the tests and writes a report to $REPORT")
+        if self.fill_in is not None and self.asks_for_commits:
+            raise UserError("--fill-in makes gaps in Python functions; leave out the options for commits")
         self.selection()
         return self
+
+    @property
+    def asks_for_commits(self) -> bool:
+        """Whether a setting is given that is only for tasks from commits."""
+        return self.commits or self.show_tests or self.test is not None or self.describe is not None
 
     def selection(self) -> Selection:
         """The `limit` and `since` settings as a validated `Selection`."""

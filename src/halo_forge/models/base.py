@@ -100,6 +100,7 @@ class SamplingSettings:
     offers_tools: bool = False  # whether prompts will have tools, so that an engine can check its chat template early
     prompt_revision: int = PROMPT_REVISION  # see docs/reference/prompts.md
     stop_after_code: bool | None = None  # whether a chat answer ends after its first complete program
+    fim_template: str | None = None  # for problems with a suffix: a name in `halo_forge.models.fim`, or a text
 
     def __post_init__(self) -> None:
         for name, neutral in OFF.items():  # so that two ways to say "off" are the same run

@@ -15,7 +15,7 @@ import logging
 import random
 import threading
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -95,6 +95,9 @@ class DecoderEngine:
     @property
     def capabilities(self) -> Capabilities:
         return Capabilities(lanes=8, context=self.context_length, polls=True)
+
+    def known_tokens(self, texts: Sequence[str]) -> list[str]:
+        return self._tokenizer.known_tokens(texts)
 
     def load_model(self, cancel: threading.Event) -> Placement:
         if self._decoder is None:

@@ -75,6 +75,8 @@ def choose(settings: SamplingSettings, by_template: PromptChoice, evidence: Call
     """
     style = prompting.style_of(settings, by_template.style)
     protocol = settings.protocol
+    if settings.fim_template is not None:
+        return PromptChoice(style, "the problems have a gap to fill")
     if settings.prompt_style is not PromptStyle.AUTO:
         is_protocols = protocol is not None and protocol.prompt_style is style
         return PromptChoice(style, "the protocol has them" if is_protocols else "--prompt-style asks for them")

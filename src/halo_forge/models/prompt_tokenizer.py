@@ -11,7 +11,7 @@ from typing import Any
 from halo_forge import thinking
 from halo_forge.answers.extract.ending import FENCE_AND_LINE_BREAK
 from halo_forge.errors import ModelError, TemplateRefused, first_line
-from halo_forge.models import prompting, token_healing
+from halo_forge.models import fim, prompting, token_healing
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.chat_template import QUESTION, thinking_in_effect
 from halo_forge.models.directories import Checkpoint
@@ -57,13 +57,22 @@ class PromptTokenizer:
         self.style = self._choice.style
         if self.style is PromptStyle.CHAT and not chats:
             raise ModelError(f"{model_name} has no chat template, so it is a base model; leave --prompt-style chat out")
-        self.eos_token_ids = frozenset(eos_token_ids | own | turn_end)
+        self.eos_token_ids = frozenset(eos_token_ids | own | turn_end | self._gap_ends())
         preferred = turn_end if self.style is PromptStyle.CHAT else own
         self.eos_token_id = min(preferred or self.eos_token_ids, default=None)
         special = _special_tokens(tokenizer)
         marks = {token for token, text in special.items() if thinking.is_mark(text)} - self.eos_token_ids
         self._dropped = special.keys() - marks if marks else None  # `None` lets the tokenizer drop all special tokens
         prompting.check_switches(settings, self._render_with, model_name)
+
+    def known_tokens(self, texts: Sequence[str]) -> list[str]:
+        """See `halo_forge.models.fim.KnowsTokens`."""
+        return fim.in_vocabulary(texts, self._tokenizer.get_vocab())
+
+    def _gap_ends(self) -> set[int]:
+        """The tokens that end the filling of a gap. Decoding drops special tokens, so no stop sequence finds them."""
+        ends = fim.end_tokens(self.settings.fim_template)
+        return {token for token, text in _special_tokens(self._tokenizer).items() if text.lstrip("\u2581") in ends}
 
     def _evidence(self, weights: Checkpoint | None, unnamed_ends: set[int]) -> PromptChoice:
         if weights is None or self._is_mistrals:

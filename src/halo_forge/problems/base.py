@@ -280,7 +280,7 @@ def read_problem(record: Record, form: Format, source: Source) -> Problem:
         UserError: the record is invalid; the type is that of `source`.
     """
     if isinstance(suffix := record.data.get("suffix"), str) and suffix and "suffix" not in form.keys:
-        what = "'suffix' makes this a fill-in-the-middle problem, which halo-forge cannot judge"
+        what = "'suffix' makes this a fill-in-the-middle problem, which needs halo-forge's own keys or HumanEval's"
         raise source.bad(f"{what}; if the key means something else, rename it", record)
     if names := form.renamed(record.data):
         kept = {key: value for key, value in record.data.items() if key not in names}

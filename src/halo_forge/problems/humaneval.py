@@ -3,7 +3,7 @@
 Chen et al., "Evaluating Large Language Models Trained on Code", 2021. The problems come from the PyPI package
 ``human-eval``. Only its data file is read; its code, which runs samples, is never imported. Files of the same format
 are supported too, with the keys ``task_id``, ``prompt``, ``entry_point``, ``test`` and, optionally,
-``canonical_solution``. Files with EvalPlus's inputs are read by `halo_forge.problems.evalplus`.
+``canonical_solution`` and ``suffix``. Files with EvalPlus's inputs are read by `halo_forge.problems.evalplus`.
 
 The prompt is the beginning of the program. `Problem.tests` defines ``check(candidate)``, which has to be called with
 the function that `Problem.entry_point` names. A prompt may contain imports and helper functions that the suite uses
@@ -13,12 +13,24 @@ the function that `Problem.entry_point` names. A prompt may contain imports and 
 from __future__ import annotations
 
 import gzip
+import re
+from dataclasses import replace
 from importlib import metadata, resources
 
 from halo_forge._util.files import Record, Source, read_records
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems.base import Format, ProblemSet, build_set
-from halo_forge.problems.fields import Code, Identifier, StrictRecord, TaskId, checked, defines_check, is_prose
+from halo_forge.problems.fields import (
+    Characters,
+    Code,
+    Identifier,
+    StrictRecord,
+    TaskId,
+    checked,
+    defines_check,
+    is_prose,
+)
+from halo_forge.problems.gaps import prefix_as_prompt, with_suffix
 from halo_forge.types import Language, Problem, SampleForm
 
 NAME = "humaneval"
@@ -33,6 +45,13 @@ class HumanEvalRecord(StrictRecord):
     entry_point: Identifier
     test: Code
     canonical_solution: Code | None = None
+
+
+class InfillingRecord(HumanEvalRecord):
+    """One line of a file of HumanEval-Infilling. A random span may be white space alone."""
+
+    canonical_solution: Characters | None = None
+    suffix: Characters
 
 
 def load() -> ProblemSet:
@@ -53,11 +72,11 @@ def load() -> ProblemSet:
 
 def to_problem(record: Record, source: Source) -> Problem:
     """The problem that a record describes."""
-    fields = checked(HumanEvalRecord, record, source)
+    fields = checked(HumanEvalRecord if record.data.get("suffix") is None else InfillingRecord, record, source)
     if not defines_check(fields.test):
         raise source.bad("'test' does not define check(candidate); correct the suite", record)
     is_code = not is_prose(fields.prompt)  # other tools use these keys for natural-language requests too
-    return Problem(
+    problem = Problem(
         id=fields.task_id,
         prompt=fields.prompt,
         language=Language.PYTHON,
@@ -67,6 +86,15 @@ def to_problem(record: Record, source: Source) -> Problem:
         solution=fields.canonical_solution,
         solution_form=SampleForm.COMPLETION if is_code else SampleForm.SOLUTION,
     )
+    if not isinstance(fields, InfillingRecord):
+        return problem
+    function = re.search(r"HumanEval/\d+", problem.id)  # SingleLineInfilling/HumanEval/0/L3
+    return with_suffix(replace(problem, concept=function and function[0]), fields.suffix, record, source)
 
 
-FORMAT = Format(frozenset(HumanEvalRecord.model_fields), frozenset({"task_id", "test"}).issubset, to_problem)
+FORMAT = Format(
+    frozenset(InfillingRecord.model_fields),
+    frozenset({"task_id", "test"}).issubset,
+    to_problem,
+    renamed=prefix_as_prompt,
+)

@@ -42,6 +42,7 @@ from halo_forge.problems.fields import (
     defines_check,
     whole_number,
 )
+from halo_forge.problems.gaps import prefix_as_prompt, shown_prompt, with_suffix
 from halo_forge.problems.ids import positional_id
 from halo_forge.problems.projects.blanks import BlankRecord, with_blank
 from halo_forge.problems.projects.commits import CommitRecord, with_commit
@@ -114,6 +115,7 @@ class ProblemRecord(StrictRecord):
     repo_function: BlankRecord | None = None
     repo_commit: CommitRecord | None = None
     prompt_is_code: bool | None = None
+    suffix: Characters | None = None
     solution: Code | None = None
     time_limit: Annotated[float, Field(gt=0, le=MAX_TIME_S, allow_inf_nan=False)] | None = None
     memory_limit: Annotated[int, Field(ge=1, le=MAX_MEMORY_MB), BeforeValidator(whole_number)] | None = None
@@ -159,6 +161,8 @@ def to_problem(record: Record, source: Source) -> Problem:
         checker=checker,
         interactor=interactor,
     )
+    if fields.suffix is not None:
+        return with_suffix(problem, fields.suffix, record, source)
     try:
         if fields.repo_commit is not None:
             return with_commit(problem, fields.repo_commit, objects_beside(source))
@@ -208,6 +212,8 @@ def _contradiction(fields: ProblemRecord, language: Language) -> str | None:
         return f"both {test_keys[0]!r} and {test_keys[1]!r}; keep the one that is to decide"
     if fields.project is not None and fields.prompt_is_code:
         return "both 'project' and 'prompt_is_code'; write the task in words, and put the code into the project's files"
+    if fields.suffix is not None and (fields.project or fields.repo_function or fields.repo_commit):
+        return f"both 'suffix' and {test_keys[0]!r}; a suffix is for a program in one file, so remove it"
     if fields.stdin is not None and fields.cases is not None:
         return "both 'stdin' and 'cases'; move it into the cases"
     if fields.checker is not None or fields.interactor is not None:
@@ -315,7 +321,7 @@ def _renamed(data: JSONObject) -> dict[str, str]:
         names[key] = "prompt"
     if data.get("stdin") is None and data.get("expected_output") is not None and "input" in data:
         names["input"] = "stdin"
-    return names
+    return names | prefix_as_prompt(data)
 
 
 # Names that other tools use for our keys. They may also mean something else, so they are suggested but never read.
@@ -372,7 +378,7 @@ def to_stored(problem: Problem) -> JSONObject:
     work = stored_work(problem)
     fields: JSONObject = {
         "id": problem.id,
-        "prompt": truncate(problem.prompt, _MAX_TEXT_CHARS),
+        "prompt": truncate(shown_prompt(problem), _MAX_TEXT_CHARS),
         "language": problem.language.value,
         "category": problem.category,
         "difficulty": problem.difficulty,

@@ -27,7 +27,18 @@ from typing import Any
 
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
 from halo_forge.errors import ProblemFileError, UserError, quote
-from halo_forge.problems import composed, exercism, hub, humaneval, jsonl, kattis, long_context, rows, swe_bench
+from halo_forge.problems import (
+    composed,
+    exercism,
+    hub,
+    humaneval,
+    infilling,
+    jsonl,
+    kattis,
+    long_context,
+    rows,
+    swe_bench,
+)
 from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
@@ -127,6 +138,8 @@ def load(name_or_path: str, selection: Selection = ALL) -> ProblemSet:
         return long_context.load(number).selected(selection)
     if name == polyglot.NAME:
         return polyglot.load(name_or_path, selection)
+    if name == infilling.NAME:
+        return infilling.load(name_or_path, selection)
     if name_or_path in swe_bench.SETS:
         source = Source(name_or_path, ProblemFileError, _columns())
         found = _build(name, OFFICIAL_REPOSITORY, swe_bench.records(name, source), source, selection, swe_bench.FORMAT)
@@ -192,7 +205,13 @@ def _read_file(path: str, selection: Selection) -> ProblemSet:
             return exercises
     if os.path.isfile(path):
         source = replace(source, folder=Path(path).absolute().parent.resolve())
-    known = [*names(), polyglot.NAME, *swe_bench.SETS, *(name for name in BENCHMARKS if ":" not in name)]
+    known = [
+        *names(),
+        infilling.NAME,
+        polyglot.NAME,
+        *swe_bench.SETS,
+        *(name for name in BENCHMARKS if ":" not in name),
+    ]
     with open_file(path, source, known) as stream:
         return _build(stem(path), path, read_records(stream, source), source, selection)
 

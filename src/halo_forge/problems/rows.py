@@ -24,6 +24,7 @@ from halo_forge.problems.datasets.shapes import SHAPES, USUAL, Shape, first, is_
 from halo_forge.problems.datasets.unpack import is_source, plain
 from halo_forge.problems.fields import is_prose
 from halo_forge.problems.findings import Findings, is_like_tests
+from halo_forge.problems.gaps import prefix_as_prompt
 from halo_forge.types import JSONObject, Limits, Problem, TestStyle
 
 JUDGING_KEYS = convert.JUDGING_KEYS
@@ -119,9 +120,13 @@ def read_row(row: Mapping[str, Any], defaults: Mapping[str, Any] | None = None, 
         UserError: the row is invalid, or has a key that was probably meant for tests and no tests.
     """
     data, settings = plain(row), dict(defaults or {})
+    if prefix_as_prompt(data):
+        data["prompt"] = data.pop("prefix")
+    elif data.get("suffix") is not None and not isinstance(data.get("prompt"), str):
+        raise UserError("the problem has a 'suffix', and no code before the gap; add 'prefix'")
     form = known_format(data)
     is_benchmark = form is not FORMAT and (not _has_own_tests(data) or "stop_tokens" in data)
-    if is_benchmark or _has_own_tests(data):
+    if (is_benchmark or _has_own_tests(data)) and data.get("suffix") is None:
         data = _with_original_prompt(data, form, settings)
     if is_benchmark and (isinstance(data.get("prompt"), str) or "prompt" not in form.keys or form is mbpp.FORMAT):
         problem = read_problem(Record(number, data, "problem"), form, _SOURCE)

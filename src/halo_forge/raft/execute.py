@@ -16,6 +16,7 @@ from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.plan import DryRun
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
+from halo_forge.problems.gaps import refuse_gaps
 from halo_forge.raft.agent import as_gguf, check_engines, check_tool_calling, student_sampling, with_default_agent
 from halo_forge.raft.enums import Control, Keep, KeepMerged
 from halo_forge.raft.examples import load_tokenizer
@@ -247,6 +248,7 @@ def _choose_problems(spec: RaftSpec | FullSpec, listener: Listener) -> _Problems
         parts = split(trained_on.problems, spec.seed, dev=spec.dev_share, test=0.0)
         problems = _Problems((chosen, trained_on), replace(parts, test=chosen.problems), train_prompts)
     parts = problems.parts
+    refuse_gaps((*parts.train, *parts.dev, *parts.test), "training")
     refuse_overlap((*parts.train, *parts.dev), parts.test, is_one_set=train_prompts is None)
     refuse_overlap(parts.train, parts.dev, is_one_set=True)
     if isinstance(spec, FullSpec) and len(parts.test) < FEW:

@@ -32,6 +32,7 @@ NOT_FOR_RAFT = (
     "few_shot",
     "n_few_shot",
     "stop_after_code",
+    "fim_template",
     "k",
     "metrics",
     "price_in",

@@ -21,7 +21,11 @@ _PIECE = re.compile(r" ?[A-Z]?[a-z]{1,9}| ?[A-Z]{1,3}|\d| ?[^\w\s]{1,2}|\s+|.")
 def could_stop_after_code(run: JSONObject) -> bool:
     """Whether a run with these settings lacks the option, and would take it."""
     sampling = run.get("sampling")
-    if not sampling or "protocol" in run or run["model"].get("prompt_style") == "completion":
+    if (
+        not sampling
+        or "protocol" in run
+        or "completion" in (run["model"].get("prompt_style"), sampling.get("prompt_style"))
+    ):
         return False
     return not sampling.get("stop_after_code") and "agent" not in sampling
 

@@ -77,7 +77,8 @@ _BRACES = _FunctionSyntax(
 def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault | None:
     """The fault of a judged sample; ``None`` if it has none of them."""
     text = sample.text
-    if sample.episode is not None or sample.finish_reason not in _ANSWERED:
+    # In a gap, no code or a bare `pass` may be right.
+    if sample.episode is not None or problem.suffix is not None or sample.finish_reason not in _ANSWERED:
         return None
     if sample.form is SampleForm.COMPLETION and is_chat_answer(text):
         return AnswerFault.CHAT_AS_COMPLETION

@@ -175,6 +175,8 @@ class _Batch:
         are_code = columns.get("prompt_is_code", [False] * len(rows))
         for row, answer in batch.answers.items():
             problem = batch.problems[row]
+            if problem.suffix is not None:  # the judge puts the answer into the gap
+                continue
             is_body = problem.prompt_starts_program and answer.lstrip("\n").startswith(("  ", "\t"))
             if prompts[row] == problem.prompt and (are_code[row] or is_body) and not is_chat_answer(answer):
                 batch.answers[row] = problem.program_of(up_to_its_end(problem, answer))

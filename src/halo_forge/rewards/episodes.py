@@ -65,6 +65,8 @@ def to_judge(episode: Text, problem: Problem) -> tuple[str, Problem]:
 
     In a project, the edits of earlier turns still apply, so they become the problem's history.
     """
+    if problem.suffix is not None and isinstance(episode, str):
+        return episode, problem
     if not problem.is_tree:
         return last_code(episode, problem), problem
     edits = [part for part in _parts(episode) if _EDITS.search(part)]

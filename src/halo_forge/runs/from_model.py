@@ -18,7 +18,7 @@ from pathlib import Path
 
 from halo_forge.errors import EngineUnfit, ModelError, UserError
 from halo_forge.events import Listener, Note, Planned, waiting
-from halo_forge.models import gguf
+from halo_forge.models import fim, gguf
 from halo_forge.models.base import (
     GGUF_ENGINES,
     Engine,
@@ -103,6 +103,7 @@ class FromModel:
     _announced: EpisodePlan | None = None
     _why_engine: str | None = None  # for the first lines, until they are shown
     _keeps_stored_revision = False
+    _fim_note: Note | None = None
     _weights_note: Note | None = None
     _other_weights: tuple[str, ...] = ()
 
@@ -156,6 +157,9 @@ class FromModel:
             if continuing.raises_limit(stored, spec):
                 continuing.check_continuable(files, stored, {"sampling": sampling, **self._prompt_facts()})
                 stored = continuing.with_limit(stored, spec.max_steps)
+            chosen_template = identity.as_object(stored.get("sampling")).get("fim_template")
+            if chosen_template is not None:  # unless the user gives one, only the open model shows it
+                sampling.setdefault("fim_template", chosen_template)
             stored_sampling = identity.generation_settings({"sampling": stored.get("sampling")})
             requested_sampling = identity.generation_settings({"sampling": sampling})
             if found := differences(stored_sampling, requested_sampling):
@@ -213,6 +217,8 @@ class FromModel:
         choice, is_stored = prompt_choice(self._engine), self._keeps_stored_revision
         for note in opening_notes.prompt_notes(choice, self._sampling, is_stored_revision=is_stored):
             self._listener(note)
+        if self._fim_note is not None:
+            self._listener(self._fim_note)
 
     def _keep_stored_engine(self) -> None:
         """Resume with the second choice of ``auto`` if the stored run has it, as it does if the first did not start."""
@@ -337,6 +343,8 @@ class FromModel:
             dry_run,
         )
         engine = open_engine(self._request)
+        if problems[0].suffix is not None and not isinstance(engine, Sampler):
+            engine = self._with_fim_template(engine, self._request)
         info = engine.info
         # An engine may have unpacked a GGUF file, but the size that counts is that of the user's file.
         is_gguf = source.path is not None and source.path.suffix == ".gguf" and source.path.is_file()
@@ -345,6 +353,19 @@ class FromModel:
         has_fallen_back = info.engine == source.otherwise
         self._why_engine = f"{source.engine} could not" if has_fallen_back else source.why or "asked for"
         return engine
+
+    def _with_fim_template(self, engine: Engine, request: EngineRequest) -> Engine | Sampler:
+        """The engine, with the user's template for fill-in-the-middle, or else with the one that its model shows."""
+        name, given = engine.info.name, self._spec.fim_template
+        if given is not None:
+            self._fim_note = opening_notes.fim_note(given, fim.missing_tokens(engine, given), is_given=True)
+            return engine
+        with contextlib.closing(engine):  # it has loaded nothing yet
+            template = fim.choose(engine, name)
+        self._fim_note = opening_notes.fim_note(template, (), is_given=False)
+        self._sampling = replace(self._sampling, fim_template=template)
+        self._request = replace(request, settings=self._sampling)
+        return open_engine(self._request)
 
     def settings(self) -> JSONObject:
         """The part of the run's identity that determines the generated texts."""

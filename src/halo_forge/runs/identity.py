@@ -57,7 +57,7 @@ def problem_hashes(problems: ProblemSet) -> dict[str, dict[str, str]]:
 def prompt_hash(problem: Problem) -> str:
     """The hash of the parts of a problem that affect generation: its id, prompt, language and sampling settings."""
     bare = Problem(problem.id, problem.prompt, problem.language, prompt_is_code=problem.prompt_is_code)
-    return replace(bare, stop=problem.stop, sampling=problem.sampling).hash
+    return replace(bare, suffix=problem.suffix, stop=problem.stop, sampling=problem.sampling).hash
 
 
 def run_differences(first: JSONObject, other: JSONObject) -> list[str]:

@@ -20,6 +20,7 @@ from halo_forge.models.built_in import MODELS, BuiltInModel, cached, fetch
 from halo_forge.models.hub_gguf import HubGGUF
 from halo_forge.models.registry import ModelSource, with_file
 from halo_forge.problems import ProblemSet, load_problems
+from halo_forge.problems.gaps import refuse_gaps
 from halo_forge.problems.registry import load_rows
 from halo_forge.problems.selection import Selection
 from halo_forge.runs.dependencies import mark_unavailable
@@ -69,6 +70,7 @@ def choose_problems(spec: RunSpec) -> ChosenProblems:
             settings["shuffle"] = spec.shuffle
         chosen = ChosenProblems(problems.shard(*shard), shard, {"shard": settings})
     if spec.harness is not None:
+        refuse_gaps(chosen.problems.problems, "--protocol")
         spec.harness.check(chosen.problems.problems)
     return chosen
 
@@ -150,6 +152,7 @@ def load_few_shot(spec: RunSpec, problems: ProblemSet, listener: Listener) -> Fe
         return None
     file, count = str(spec.few_shot), spec.n_few_shot
     found = load_problems(file)
+    refuse_gaps(found.problems, "--few-shot")
     for line in found.notes:
         listener(Note(f"note: --few-shot {file}: {line}"))
     pool = tuple(problem for problem in found.problems if problem.solution is not None)

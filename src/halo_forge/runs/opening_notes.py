@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import datetime
 
 from halo_forge.errors import pluralise
 from halo_forge.events import Note
+from halo_forge.models import fim
 from halo_forge.models.base import Engine, Placement, Sampler, SamplingSettings
 from halo_forge.models.preview import engine_plan
 from halo_forge.models.prompt_style import PromptChoice
@@ -38,6 +39,17 @@ def prompt_notes(
             yield Note(f"WARNING: {choice.warning}", alarming=True)
     if is_stored_revision:
         yield kept_revision_note(settings.prompt_revision)
+
+
+def fim_note(template: str, missing_tokens: Sequence[str], *, is_given: bool) -> Note:
+    """The template for fill-in-the-middle and the reason for it. A wrong one only lowers the score, so it is shown."""
+    named = f"{template}, which is {fim.TEMPLATES[template]}" if template in fim.TEMPLATES else repr(template)
+    if missing_tokens:
+        lacks = f"the model has no token {missing_tokens[0]}, so expect a low score"
+        return Note(f"WARNING: fill-in-the-middle with the template {named}: {lacks}", alarming=True)
+    return Note(
+        f"template: {named}, because {'--fim-template asks for it' if is_given else 'the model has its tokens'}"
+    )
 
 
 def kept_revision_note(revision: int) -> Note:

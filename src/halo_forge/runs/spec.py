@@ -20,6 +20,7 @@ from pydantic import AfterValidator, model_validator
 from halo_forge.errors import UserError
 from halo_forge.judge.client import default_workers
 from halo_forge.models.base import ReasoningEffort, SamplingSettings, is_url
+from halo_forge.models.fim import parse_template
 from halo_forge.models.function import ModelFunction
 from halo_forge.protocols import find_protocol
 from halo_forge.protocols.base import HarnessProtocol
@@ -49,6 +50,7 @@ from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 DEFAULT_SAMPLES = 20
 AGENT_MAX_TOKENS = 4096  # of one reply, which may have to write a whole file
+ONE_LINE_MAX_TOKENS = 64  # for gaps of a single line
 DEFAULT_KS = (1, 5, 10)
 _PRICE = allowed(lambda price: 0 <= price < math.inf, "give US dollars for a million tokens, 0 or more", "is not valid")
 _SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
@@ -56,6 +58,10 @@ _AS_STYLE = AfterValidator(lambda name: PromptStyle(name))  # from Python 3.12, 
 StyleName = Annotated[PromptStyle | Literal["auto", "chat", "completion"], _AS_STYLE]
 AGENT_SETTINGS = ("agent_format", "agent_config", "agent_program", "max_steps")
 _NOT_FOR_AGENTS = ("tries", "protocol", "few_shot", "stop", "stop_after_code")
+_NOT_FOR_GAPS = (
+    "agent", *AGENT_SETTINGS, "tries", "few_shot", "system_prompt", "thinking", "reasoning_effort", "think_budget",
+    "stop_after_code",
+)  # fmt: skip
 _NOT_FOR_PROGRAMS = ("agent_format", "agent_config", "system_prompt")
 _NOT_PLAIN = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
 
@@ -181,6 +187,7 @@ class RunSettings(ScoreSettings):
     prompt_revision: Annotated[int | None, between(FIRST_PROMPT_REVISION, PROMPT_REVISION)] = None
     stop: Annotated[Sequence[str], parsed_by(several)] = ()
     stop_after_code: bool = False
+    fim_template: Annotated[str | None, parsed_by(lambda given: parse_template(str(given)))] = None
     few_shot: PathName | None = None
     n_few_shot: Annotated[int | None, allowed(lambda count: count >= 0, "give 0 (no examples) or more")] = None
     engine: str = "auto"
@@ -358,10 +365,33 @@ class RunSpec(RunSettings):
 
     def for_problems(self, problems: Sequence[Problem]) -> RunSpec:
         """The spec with the defaults that depend on the problems: a model works on SWE-bench as an agent."""
+        if any(problem.suffix is not None for problem in problems):
+            return self._for_gaps(problems)
+        if self.fim_template is not None:
+            raise UserError("--fim-template is for problems with a suffix, and these have none; leave it out")
         is_scripted = str(self.model).startswith("scripted:")  # a file of answers holds no conversation
         if self.agent is None and not is_scripted and any(problem.needs_agent for problem in problems):
             return RunSpec(**{**dict(self), "agent": True})
         return self
+
+    def _for_gaps(self, problems: Sequence[Problem]) -> RunSpec:
+        """The spec for fill-in-the-middle, which has raw prompts."""
+        if (other := next((problem for problem in problems if problem.suffix is None), None)) is not None:
+            advice = "give it one (it may be empty), or run the two kinds apart with --only"
+            raise UserError(f"problem '{other.id}' has no suffix, and others have one; {advice}")
+        given = self.given()
+        if self.agent is False:
+            del given["agent"]
+        if (name := next((name for name in _NOT_FOR_GAPS if name in given), None)) is not None:
+            raise UserError(f"{option(name)} is not for fill-in-the-middle, whose prompts are raw; leave it out")
+        if self.prompt_style is PromptStyle.CHAT or callable(self.model):
+            what = "a model that is a function gets a chat" if callable(self.model) else "--prompt-style is chat"
+            raise UserError(f"fill-in-the-middle needs raw prompts, and {what}")
+        defaults: dict[str, Any] = {"prompt_style": PromptStyle.COMPLETION}
+        is_one_line = all(one.solution is not None and "\n" not in one.solution.rstrip() for one in problems)
+        if self.max_tokens is None and is_one_line and not any(one.is_tree for one in problems):
+            defaults["max_tokens"] = ONE_LINE_MAX_TOKENS
+        return RunSpec(**{**dict(self), **defaults})
 
     @property
     def inputs(self) -> list[str]:

@@ -16,6 +16,7 @@ from collections.abc import Iterable
 
 from halo_forge import thinking
 from halo_forge.answers.extract.ending import ProgramEnd
+from halo_forge.models import fim
 from halo_forge.models.base import SamplingSettings, sample_seed
 from halo_forge.models.messages import Message, Prompt
 from halo_forge.types import JSONObject, Language, Problem, PromptStyle
@@ -89,6 +90,8 @@ def answer_start(problem: Problem, settings: SamplingSettings) -> str:
 
 def completion_text(problem: Problem, settings: SamplingSettings) -> str:
     """The text that a base model continues, solved examples included."""
+    if problem.suffix is not None:  # a run chooses the template before it asks anything
+        return fim.render(settings.fim_template or "{prefix}{suffix}", problem.prompt, problem.suffix)
     if settings.protocol is not None:
         return settings.protocol.fill(settings.protocol.completion, problem)
     text = ""
@@ -104,6 +107,8 @@ def completion_text(problem: Problem, settings: SamplingSettings) -> str:
 def _ends_before_code(problem: Problem, settings: SamplingSettings) -> bool:
     """Whether a code prompt ends with a space before a word, or with a line break inside a block."""
     if settings.has_first_prompts or settings.protocol is not None or not problem.prompt_starts_program:
+        return False
+    if problem.suffix is not None:  # the prompt ends with a token of the template
         return False
     code = problem.prompt.rstrip()
     end, last_line = problem.prompt[len(code) :], code.rpartition("\n")[2]
@@ -136,6 +141,8 @@ def stop_sequences(problem: Problem, settings: SamplingSettings, style: PromptSt
     protocol = settings.protocol
     if style is PromptStyle.CHAT:
         return () if protocol is None else protocol.chat_stop
+    if problem.suffix is not None:
+        return (*(settings.stop or problem.stop), *fim.end_tokens(settings.fim_template))
     if protocol is not None and not settings.stop:
         return protocol.completion_stop if problem.prompt_is_code else protocol.words_stop
     if settings.stop or problem.stop:
@@ -147,6 +154,8 @@ def stop_sequences(problem: Problem, settings: SamplingSettings, style: PromptSt
 
 
 def _task(problem: Problem, settings: SamplingSettings) -> str:
+    if problem.suffix is not None:  # it is never sent as a chat, but its length is taken from here
+        return completion_text(problem, settings)
     if not settings.takes_for_code(problem):
         return problem.prompt
     wording = COMPLETE_CODE if settings.has_first_prompts else COMPLETE_FUNCTION

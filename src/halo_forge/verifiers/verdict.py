@@ -7,6 +7,7 @@ import os
 import traceback
 from dataclasses import replace
 
+from halo_forge.answers.extract.middle import with_gap_filled
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.types import Anomaly, FinishReason, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import Verifier
@@ -29,6 +30,7 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
         detail = f"a prompt of about {problem.prompt_tokens:,} tokens did not fit the model's context"
         return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=detail)
     try:
+        problem, sample = with_gap_filled(problem, sample)
         return _with_left_out_files(sample, _with_wanted_errors(problem, verifier.verify(problem, sample)))
     except Cancelled:
         raise

@@ -76,10 +76,9 @@ def test_a_row_of_crosscodeeval_says_what_is_not_judged(tmp_path: Path) -> None:
     assert ["'right_context'" in caveat.what for caveat in found.caveats] == [True]
 
 
-@pytest.mark.parametrize("tests", [TESTS, {"task_id": "a", "entry_point": "f", "test": "def check(f): pass"}])
-def test_a_problem_with_a_suffix_is_refused(tests: dict[str, str], tmp_path: Path) -> None:
-    path = write(tmp_path / "set.jsonl", {"prompt": "def f(x):\n", "suffix": "    return y\n", **tests})
-    assert "set.jsonl:1: 'suffix' makes this a fill-in-the-middle problem" in fault(path)
+def test_a_suffix_in_a_format_without_one_is_refused(tmp_path: Path) -> None:
+    row = {"name": "a", "language": "py", "prompt": "def f(x):\n", "tests": "assert f(1)", "suffix": "    return y\n"}
+    assert "set.jsonl:1: 'suffix' makes this a fill-in-the-middle problem" in fault(write(tmp_path / "set.jsonl", row))
 
 
 CHECKER = Checker(Convention.KATTIS, {"a.py": ""}, "a.py")
@@ -89,7 +88,7 @@ HASHED: dict[str, Any] = {
     "preamble": "", "prompt_is_code": True, "stop": ("\n",), "sampling": SamplingOverrides(top_p=1.0),
     "limits": LimitOverrides(cpu_s=1), "limit_per_test": True, "in_process": True, "stop_at_first_failure": True,
     "checker": CHECKER, "interactor": CHECKER, "any_language": True, "project": Project(Tree(), editable=(), test=""),
-    "blank": Blank("f", 1, (), ""),
+    "blank": Blank("f", 1, (), ""), "suffix": "",
 }  # fmt: skip
 HASHED_AS_WORK = {"instance", "own_work"}
 NOT_HASHED = {

@@ -8,7 +8,7 @@ blank lines, and the indentation or quote marks of the fence.
 `turn` removes the text around the actual answer: reasoning before it, and special tokens with the text after them.
 `blocks` finds the code, and `choice` decides which block is the program. The patterns of all languages are in `syntax`.
 A program in a different language is the last resort, because it is what the model answered. `completions` finds where
-the continuation of a prompt ends.
+the continuation of a prompt ends, `middle` fills a gap, and `ending` finds where an answer could have stopped.
 
 Limits. This is not a parser: it uses line patterns, and a scanner that knows comments and strings. It can mistake
 unfenced prose for code, or the reverse; in doubt, text is kept. Comments alone do not count as code, nor does unfenced
@@ -30,6 +30,7 @@ from dataclasses import dataclass, replace
 from halo_forge.answers.extract.blocks import labels, parse_blocks, strip_blank_lines, unfenced_blocks, unwrap
 from halo_forge.answers.extract.choice import Wanted, choose
 from halo_forge.answers.extract.completions import as_written, up_to_its_end
+from halo_forge.answers.extract.middle import with_gap_filled
 from halo_forge.answers.extract.turn import strip_reasoning as strip_reasoning
 from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.languages import Language
@@ -128,6 +129,7 @@ def program_digest(problem: Problem, sample: Sample) -> str | None:
     the digest covers the whole answer, because the command can read it. It also covers the whole answer if the answer
     chooses its language, and if the problem is a project.
     """
+    problem, sample = with_gap_filled(problem, sample)
     left_out = () if sample.episode is None else sample.episode.left_out  # the verdict names them
     if problem.is_tree:  # the edits of earlier tries count too
         answers = (problem.id, sample.form, *(turn.answer for turn in problem.history), sample.text, *left_out)

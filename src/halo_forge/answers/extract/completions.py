@@ -54,7 +54,7 @@ def up_to_its_end(problem: Problem, completion: str) -> str:
 
 def has_ended(problem: Problem, completion: str) -> bool:
     """Whether a completion goes on after its end, so that a higher token limit would not change its program."""
-    return up_to_its_end(problem, completion) != completion
+    return problem.suffix is None and up_to_its_end(problem, completion) != completion
 
 
 def _closing_fence(problem: Problem, completion: str) -> int | None:

@@ -26,7 +26,19 @@ Exit status: 0 the set has problems, 1 nothing makes one, 2 a mistake in the com
 class FromRepoOptions(JudgingOptions):
     """The options of ``data from-repo``."""
 
-    COMMON = ("commits", "output", "limit", "since", "python", "test", "tests", "describe", "show_tests", "fresh")
+    COMMON = (
+        "commits",
+        "output",
+        "limit",
+        "since",
+        "python",
+        "test",
+        "tests",
+        "describe",
+        "show_tests",
+        "fill_in",
+        "fresh",
+    )
     LEFT_OUT: ClassVar = {
         "verifier": "a repository's own tests judge its problems",
         "time_limit": "each problem gets a limit from the time that its original takes",
@@ -88,4 +100,8 @@ class FromRepoOptions(JudgingOptions):
     show_tests: Annotated[
         bool, typer.Option("--show-tests", help="Give the agent the tests that judge it; implies --commits.")
     ] = False
+    fill_in: Annotated[
+        int | None,
+        typer.Option(metavar="TOKENS", help="Make gaps for a completion model, with so much of the file around each."),
+    ] = None
     fresh: Annotated[bool, typer.Option("--fresh", help="Replace the set that is in the directory.")] = False

@@ -174,6 +174,7 @@ class RaftOptions(
         "few_shot": "the model would learn to answer only after the examples",
         "n_few_shot": "the model would learn to answer only after the examples",
         "stop_after_code": "the model would learn answers that it has not ended itself",
+        "fim_template": "training is not for fill-in-the-middle",
         "k": "the summary has pass@k for every usual k that the samples allow",
         "metrics": "benchmark compare calculates them from the run's results",
         "price_in": "the model runs on this machine; a teacher takes it with --teacher-option",

@@ -42,7 +42,7 @@ from typing import Any
 
 from halo_forge import thinking
 from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused
-from halo_forge.models import prompting, token_healing
+from halo_forge.models import fim, prompting, token_healing
 from halo_forge.models.base import (
     OFF,
     Capabilities,
@@ -104,6 +104,7 @@ class LlamaCppEngine:
         self._path = path
         self.settings = settings
         header = read_header(path)
+        self._special_tokens = header.special_tokens
         self._options = options = LlamaOptions() if options is None else options
         self._template = options.template or header.chat_template or ""
         longest = prompting.max_sequence_length(longest_prompt, settings, longest_answer)  # at least 1 byte per token
@@ -145,6 +146,9 @@ class LlamaCppEngine:
     @property
     def prompt_choice(self) -> PromptChoice:
         return self._prompts.choice
+
+    def known_tokens(self, texts: Sequence[str]) -> list[str]:
+        return fim.in_vocabulary(texts, self._special_tokens)
 
     def load_model(self, cancel: threading.Event) -> Placement:
         if self._model is None:
@@ -238,7 +242,8 @@ class LlamaCppEngine:
 
         Empty if the model cannot think.
         """
-        may_think = self._style is PromptStyle.CHAT or any(marks.end in self._template for marks in thinking.MARKS)
+        has_marks = any(marks.end in self._template for marks in thinking.MARKS)
+        may_think = self._style is PromptStyle.CHAT or (has_marks and self.settings.fim_template is None)
         return prompt.stop(self._style) if may_think else ()
 
     def _answer(
@@ -291,7 +296,11 @@ class LlamaCppEngine:
             **sampler_fields(settings),
             "repeat_last_n": self._context,  # for both penalties; 64 by default
             "stop": [*(() if has_own_stops else prompt.stop(self._style)), *self._turn_ends],
-            "preserved_tokens": [*itertools.chain(*self._mark_tokens.values()), *self._turn_ends],
+            "preserved_tokens": [
+                *itertools.chain(*self._mark_tokens.values()),
+                *self._turn_ends,
+                *fim.end_tokens(settings.fim_template),
+            ],
             "cache_prompt": prompt.lane is not None,
             # By itself, llama.cpp would give a new conversation the slot of one that is between two turns.
             **({} if prompt.lane is None else {"id_slot": prompt.lane % self._slots}),

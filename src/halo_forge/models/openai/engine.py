@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Awaitable, Callable, Generator, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
@@ -37,7 +37,7 @@ from halo_forge.models.openai.asking import Asker
 from halo_forge.models.openai.fingerprint import take_fingerprint
 from halo_forge.models.openai.http import RetryPolicy, ServerClient
 from halo_forge.models.openai.kinds import OLLAMA, OTHER, Api, ServedModel
-from halo_forge.models.openai.prompts import ServedPrompts, find_prompts
+from halo_forge.models.openai.prompts import ServedPrompts, find_prompts, known_tokens
 from halo_forge.models.openai.request_format import RequestFormat
 from halo_forge.models.prompt_style import WITHOUT_TEMPLATE, PromptChoice
 from halo_forge.models.prompting import style_of
@@ -138,6 +138,10 @@ class OpenAIEngine:
     def prompt_choice(self) -> PromptChoice:
         """The prompts in use. A server may say only in reply to the first request that it has no chat template."""
         return self._choice if self._asker.format.style is self._choice.style else WITHOUT_TEMPLATE
+
+    def known_tokens(self, texts: Sequence[str]) -> list[str] | None:
+        """See `halo_forge.models.fim.KnowsTokens`."""
+        return self._loop.start(known_tokens(self._client, self._asker.format.model, texts)).result()
 
     def fingerprint(self) -> JSONObject:
         """See `halo_forge.models.base.ServesWeights`."""

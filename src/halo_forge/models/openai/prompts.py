@@ -9,10 +9,12 @@ from __future__ import annotations
 
 import logging
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
 from halo_forge.errors import ModelError
+from halo_forge.models import fim
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.chat_template import OTHER_RENDERING, QUESTION, ChatTemplate, thinking_in_effect
 from halo_forge.models.gguf import read_header
@@ -139,3 +141,23 @@ async def _of_vllm(client: ServerClient, model: ServedModel) -> PromptChoice:
         if rejected.lacks_chat_template:
             return WITHOUT_TEMPLATE
     return _UNKNOWN
+
+
+async def known_tokens(client: ServerClient, model: ServedModel, texts: Sequence[str]) -> list[str] | None:
+    """Those of `texts` that are single tokens of a server's model; ``None`` if the server does not show its tokens."""
+    if model.kind is OLLAMA:
+        shown = await client.look_up(f"{client.root}/api/show", {"model": model.name, "verbose": True})
+        tokens = (
+            metadata.get("tokenizer.ggml.tokens") if isinstance(metadata := shown.get("model_info"), dict) else None
+        )
+        return fim.in_vocabulary(texts, set(map(str, tokens))) if isinstance(tokens, list) and tokens else None
+    if model.kind not in (LLAMACPP, VLLM):
+        return None
+    known = []
+    for text in texts:
+        asked = {"content": text} if model.kind is LLAMACPP else {"prompt": text, "add_special_tokens": False}
+        tokens = (await client.look_up(f"{client.root}/tokenize", {"model": model.name, **asked})).get("tokens")
+        if not isinstance(tokens, list):
+            return None
+        known += [text] if len(tokens) == 1 else []
+    return known

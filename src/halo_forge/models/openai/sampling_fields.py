@@ -5,8 +5,9 @@ from __future__ import annotations
 from enum import Enum, auto
 
 from halo_forge.errors import ModelError
+from halo_forge.models import fim
 from halo_forge.models.base import OFF, SamplingSettings
-from halo_forge.models.openai.kinds import LLAMACPP, OLLAMA, Api, ServedModel
+from halo_forge.models.openai.kinds import LLAMACPP, OLLAMA, SGLANG, VLLM, Api, ServedModel
 from halo_forge.types import JSONObject
 
 _LLAMACPP_NAMES = {"repetition_penalty": "repeat_penalty"}  # Ollama's too
@@ -46,6 +47,11 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
         for name, value in kind.extra_fields.items()
         if name not in unsent and name not in settings.in_use(OFF)
     }
+    # Servers leave special tokens out of the text, where the stop sequences have to find them.
+    if settings.fim_template is not None and kind is LLAMACPP:
+        fields["preserved_tokens"] = list(fim.end_tokens(settings.fim_template))
+    if settings.fim_template is not None and kind in (VLLM, SGLANG):
+        fields["skip_special_tokens"] = False
     if settings.stop_after_code and kind is LLAMACPP:
         fields["timings_per_token"] = True  # a stream that is closed never gets the counts at its end
     if settings.reuses_prompts and (api is Api.MESSAGES or model.is_openrouter):

@@ -10,7 +10,7 @@ import logging
 import queue
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
@@ -25,6 +25,7 @@ from halo_forge.models.base import (
     outage_s,
     split_requests,
 )
+from halo_forge.models.fim import KnowsTokens
 from halo_forge.models.messages import NOTHING_YET, Reply, Request
 from halo_forge.models.openai.address import Address
 from halo_forge.models.openai.fingerprint import Match, compare_fingerprints
@@ -64,6 +65,10 @@ class SeveralServers:
     @property
     def prompt_choice(self) -> PromptChoice | None:
         return prompt_choice(self._engines[0])
+
+    def known_tokens(self, texts: Sequence[str]) -> Collection[str] | None:
+        first = self._engines[0]
+        return first.known_tokens(texts) if isinstance(first, KnowsTokens) else None
 
     def fingerprint(self) -> JSONObject:
         """The first server's fingerprint. Raises `ModelError` if another server has other weights."""

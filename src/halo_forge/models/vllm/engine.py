@@ -22,7 +22,7 @@ import os
 import queue
 import re
 import threading
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 from typing import Any
@@ -123,6 +123,9 @@ class VllmEngine:
         may_shrink = self._process is None and self._arguments["max_model_len"] == _WHAT_FITS
         lanes = int(self._arguments["max_num_seqs"])
         return Capabilities(lanes, self.context, polls=True, tells_context_later=may_shrink)
+
+    def known_tokens(self, texts: Sequence[str]) -> list[str]:
+        return self.tokenizer.known_tokens(texts)
 
     def load_model(self, cancel: threading.Event) -> Placement:
         if self._process is None:

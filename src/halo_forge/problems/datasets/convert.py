@@ -24,8 +24,9 @@ from halo_forge.types import JSONObject, Language, Problem
 
 _FOR_SAMPLING = frozenset({"stop", "temperature", "top_p", "max_tokens", "system_prompt", "prompt_is_code"})
 _FOR_READERS = frozenset({"id", "prompt", "category", "concept", "difficulty", "solution"})
-JUDGING_KEYS = jsonl.FORMAT.keys - _FOR_SAMPLING - _FOR_READERS  # other columns may use those names differently
-_SETTINGS = JUDGING_KEYS - {*jsonl.TEST_KEYS, "stdin", "time_limit", "memory_limit"}
+# Other columns may use the names that are left out differently.
+JUDGING_KEYS = (jsonl.FORMAT.keys | {"prefix"}) - _FOR_SAMPLING - _FOR_READERS
+_SETTINGS = JUDGING_KEYS - {*jsonl.TEST_KEYS, "stdin", "time_limit", "memory_limit", "prefix", "suffix"}
 _OF_VERL = "reward_model.ground_truth"
 _TOP_LEVEL_TEST_KEYS = ("inputs", "assert_case", "functional", "pytest")  # the row itself holds the tests
 

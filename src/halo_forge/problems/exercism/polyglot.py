@@ -2,27 +2,21 @@
 
 from __future__ import annotations
 
-import tarfile
 from dataclasses import replace
-from pathlib import Path
 
-from halo_forge._util.cache import cached_directory
-from halo_forge._util.download import DownloadError, download, unpack
 from halo_forge._util.files import Source
 from halo_forge.errors import ProblemFileError, quote
 from halo_forge.languages import NAMES
 from halo_forge.problems import exercism
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.exercism.tracks import TRACKS
-from halo_forge.problems.projects.tree import read_tree
+from halo_forge.problems.pinned import PinnedRepository
 from halo_forge.problems.selection import Selection
 
 NAME = "polyglot"
 REPOSITORY = "Aider-AI/polyglot-benchmark"
 COMMIT = "7e0611e77b54e2dea774cdc0aa00cf9f7ed6144f"
-_URL = f"https://github.com/{REPOSITORY}/archive/{COMMIT}.tar.gz"
-# The digest of the unpacked files, not of the archive, which GitHub may compress differently each time.
-_DIGEST = "197f2707ba360e9ce0e84a6ebe922b5e1d2d63e4211ae5dffc18f457156e978b"
+_PINNED = PinnedRepository(NAME, REPOSITORY, COMMIT, "197f2707ba360e9ce0e84a6ebe922b5e1d2d63e4211ae5dffc18f457156e978b")
 
 
 def load(name: str, selection: Selection) -> ProblemSet:
@@ -36,20 +30,8 @@ def load(name: str, selection: Selection) -> ProblemSet:
     language = NAMES.get(typed.lower())
     if colon and language not in TRACKS:
         raise source.bad(f"it has no language {quote(typed)}; there are: {', '.join(TRACKS)}")
-    root = cached_directory(
-        "sets", _DIGEST, _fetch, lambda cache, error: source.bad(f"{cache}: {error.strerror or error}"), NAME
-    )
+    root = _PINNED.root(source)
     found = exercism.load(f"{NAME}-{language}" if colon else NAME, root / (language or ""), source, selection)
     if found is None:
         raise source.bad(f"its copy is damaged; delete {root}")
     return replace(found, revision=COMMIT)
-
-
-def _fetch(directory: Path) -> None:
-    try:
-        unpack(download(_URL), directory)
-        if read_tree(directory).digest != _DIGEST:
-            raise DownloadError(f"the files that were downloaded are not those of the commit {COMMIT[:7]}")
-    except (DownloadError, tarfile.TarError, ValueError) as error:
-        advice = f"try again with a network, or name the directory of a copy of github.com/{REPOSITORY}"
-        raise ProblemFileError(f"{NAME} can't be fetched: {error}; {advice}") from error

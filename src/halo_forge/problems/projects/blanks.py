@@ -15,13 +15,16 @@ from typing import Annotated
 from pydantic import BaseModel, ConfigDict, Field
 
 from halo_forge.answers.code_blocks import code_block
+from halo_forge.answers.extract.middle import around_body
 from halo_forge.errors import quote
 from halo_forge.problems.fields import Text
 from halo_forge.problems.projects.keys import TextOrPath
 from halo_forge.project import PLACEHOLDER, Blank, Project, Tree, is_inside
-from halo_forge.types import Problem
+from halo_forge.types import Problem, SampleForm
 
 _REQUEST_START = "The body of `"
+_CHARACTERS_PER_TOKEN = 3  # fewer than code usually has, so that the budget holds
+_SUFFIX_SHARE = 0.25  # of the budget
 
 
 class BlankRecord(BaseModel):
@@ -36,6 +39,7 @@ class BlankRecord(BaseModel):
     body: Annotated[list[int], Field(min_length=2, max_length=2)]
     roots: list[Text]
     tests: Annotated[list[Text], Field(min_length=1)]
+    fill_in: Annotated[int, Field(ge=1)] | None = None
 
 
 def with_blank(problem: Problem, fields: BlankRecord, tree: Tree) -> Problem:
@@ -65,7 +69,25 @@ def with_blank(problem: Problem, fields: BlankRecord, tree: Tree) -> Problem:
         task=problem.prompt.rpartition(f"\n\n{_REQUEST_START}")[0] or None,
     )
     blank = Blank(fields.name, fields.line, tuple(fields.roots), original)
-    return replace(problem, project=project, blank=blank, solution=problem.solution or code_block(original, "python"))
+    problem = replace(problem, project=project, blank=blank)
+    if fields.fill_in is not None:
+        return _as_gap(problem, "\n".join(lines[first - 1 : last]), fields.fill_in)
+    return replace(problem, solution=problem.solution or code_block(original, "python"))
+
+
+def _as_gap(problem: Problem, body: str, tokens: int) -> Problem:
+    """The problem for a completion model, which gets about so many tokens of the file around the `body`."""
+    before, after = around_body(problem)
+    room = tokens * _CHARACTERS_PER_TOKEN
+    # What one side does not need goes to the other. Only whole lines are kept.
+    suffix_room = max(int(room * _SUFFIX_SHARE), room - len(before))
+    if len(after) > suffix_room:
+        after = after[: after.rfind("\n", 0, suffix_room) + 1]
+    if len(before) > room - len(after):
+        before = before[len(before) - (room - len(after)) - 1 :].partition("\n")[2]
+    return replace(
+        problem, prompt=before, suffix=after, prompt_is_code=True, solution=body, solution_form=SampleForm.COMPLETION
+    )
 
 
 def answer_request(name: str, what: str) -> str:

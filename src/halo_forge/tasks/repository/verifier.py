@@ -101,7 +101,7 @@ def answer_code(problem: Problem, sample: Sample) -> str | Refusal:
     If the answer is an edit, it is applied to the previous answer or, if that fails, to the original file.
     """
     project, blank = parts_of(problem)
-    if not _EDIT.search(strip_reasoning(sample.text[:MAX_CHARACTERS]) or ""):
+    if sample.form is SampleForm.PROGRAM or not _EDIT.search(strip_reasoning(sample.text[:MAX_CHARACTERS]) or ""):
         return extract_program(replace(problem, entry_point=blank.name.rpartition(".")[2]), sample)
     files = edited_files(problem, sample)
     if isinstance(files, Refusal) and problem.history:

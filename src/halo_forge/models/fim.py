@@ -1,0 +1,101 @@
+"""The prompt templates for fill-in-the-middle, and the choice of one by a model's tokens.
+
+A template belongs to a model and not to a problem, so that models of different families can be compared.
+
+Limits: a vocabulary shows neither the order of the tokens, nor that the model was trained with them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping, Sequence
+from typing import Protocol, runtime_checkable
+
+from halo_forge.errors import ModelError, UserError, did_you_mean, quote
+
+TEMPLATES: Mapping[str, str] = {
+    "qwen": "<|fim_prefix|>{prefix}<|fim_suffix|>{suffix}<|fim_middle|>",  # also Granite 4 and CodeGemma
+    "starcoder": "<fim_prefix>{prefix}<fim_suffix>{suffix}<fim_middle>",  # also CodeQwen1.5
+    "mellum": "<fim_suffix>{suffix}<fim_prefix>{prefix}<fim_middle>",
+    "seed-coder": "<[fim-suffix]>{suffix}<[fim-prefix]>{prefix}<[fim-middle]>",
+    "deepseek": "<\uff5cfim\u2581begin\uff5c>{prefix}<\uff5cfim\u2581hole\uff5c>{suffix}<\uff5cfim\u2581end\uff5c>",
+    "codestral": "[SUFFIX]{suffix}[PREFIX]{prefix}",
+    "code-llama": "<PRE> {prefix} <SUF>{suffix} <MID>",
+    "glm": "<|code_prefix|>{prefix}<|code_suffix|>{suffix}<|code_middle|>",
+}
+# The tokens that end a file or start the next one. A model may write them instead of its end token.
+_SEPARATORS = (
+    "<|endoftext|>", "<|file_sep|>", "<|repo_name|>", "<|fim_pad|>", "<|file_separator|>", "<file_sep>", "<fim_pad>",
+    "<EOT>",
+)  # fmt: skip
+_PLACEHOLDER = re.compile(r"\{(prefix|suffix)\}")
+_TOKEN = re.compile(r"<[^<>\s]+>|\[[A-Z]+\]")
+_OPTION = "--fim-template"
+
+
+@runtime_checkable
+class KnowsTokens(Protocol):
+    """An engine that may be able to look at its model's vocabulary."""
+
+    def known_tokens(self, texts: Sequence[str]) -> Collection[str] | None:
+        """Those of `texts` that are single tokens of the model; ``None`` if that cannot be found out."""
+
+
+def parse_template(given: str) -> str:
+    """A user's template, by its name if it has one. Raises `UserError` if it is neither a name nor a template."""
+    if given in TEMPLATES or "{prefix}" in given:
+        return next((name for name, text in TEMPLATES.items() if text == given), given)
+    advice = f"give one of {', '.join(TEMPLATES)}, or a text with {{prefix}} and {{suffix}}"
+    raise UserError(f"{_OPTION} {quote(given)}{did_you_mean(given, list(TEMPLATES))}: {advice}")
+
+
+def render(template: str, prefix: str, suffix: str) -> str:
+    """The prompt for a gap. `template` is a name or a text."""
+    parts = {"prefix": prefix, "suffix": suffix}
+    return _PLACEHOLDER.sub(lambda found: parts[found[1]], TEMPLATES.get(template, template))
+
+
+def tokens_of(template: str) -> list[str]:
+    """The special tokens of a template."""
+    return _TOKEN.findall(TEMPLATES.get(template, template))
+
+
+def end_tokens(template: str | None) -> tuple[str, ...]:
+    """The tokens at which an answer ends, besides the model's end token. Empty without a template."""
+    return () if template is None else tuple(dict.fromkeys([*tokens_of(template), *_SEPARATORS]))
+
+
+def in_vocabulary(texts: Sequence[str], vocabulary: Collection[str]) -> list[str]:
+    """Those of `texts` that are among some tokens. Code Llama's start with SentencePiece's mark for a space."""
+    return [text for text in texts if text in vocabulary or f"\u2581{text}" in vocabulary]
+
+
+def choose(engine: object, model: str) -> str:
+    """The name of the only template whose tokens the model has.
+
+    Raises:
+        ModelError: there is none, there are several, or the tokens cannot be seen.
+    """
+    known = _known(engine, [token for name in TEMPLATES for token in tokens_of(name)])
+    if known is None:
+        raise ModelError(
+            f"the tokens of {model} cannot be seen here; give {_OPTION} with one of {', '.join(TEMPLATES)}"
+        )
+    fitting = [name for name in TEMPLATES if all(token in known for token in tokens_of(name))]
+    if not fitting:
+        advice = f"choose a model for code completion, or give its own template with {_OPTION}"
+        raise ModelError(f"{model} has none of the known tokens for fill-in-the-middle; {advice}")
+    if len(fitting) > 1:
+        raise ModelError(f"the tokens of {model} fit {' and '.join(fitting)}; see its model card, and give {_OPTION}")
+    return fitting[0]
+
+
+def missing_tokens(engine: object, template: str) -> list[str]:
+    """The tokens of a template that the model is known to lack."""
+    tokens = tokens_of(template)
+    known = _known(engine, tokens)
+    return [] if known is None else [token for token in tokens if token not in known]
+
+
+def _known(engine: object, tokens: Sequence[str]) -> Collection[str] | None:
+    return engine.known_tokens(list(dict.fromkeys(tokens))) if isinstance(engine, KnowsTokens) else None

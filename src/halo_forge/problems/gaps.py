@@ -1,0 +1,47 @@
+"""Reads the key ``suffix``, which makes the answer fill a gap in a program (fill-in-the-middle), in any format."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import replace
+
+from halo_forge._util.files import Record, Source
+from halo_forge.errors import UserError, quote
+from halo_forge.types import JSONObject, Problem, SampleForm
+
+GAP = "<FILL_ME>"  # stands for the answer where a problem is shown
+_TEMPLATE_START = re.compile(r"\s*(?:<[^<>\s]{0,3}(?:fim|code_prefix)[^<>\s]*>|<PRE>|\[SUFFIX\])")
+
+
+def with_suffix(problem: Problem, suffix: str, record: Record, source: Source) -> Problem:
+    """The problem with a gap after its prompt. Its solution fills the gap, and the gaps of one concept form a group."""
+    if found := _TEMPLATE_START.match(problem.prompt):  # as a trainer passes it to a reward
+        raise source.bad(
+            f"'prompt' starts with {quote(found[0])}; put the plain code before the gap in 'prefix'", record
+        )
+    return replace(
+        problem,
+        suffix=suffix,
+        prompt_is_code=True,
+        prompt_seems_code=False,
+        solution_form=SampleForm.COMPLETION,
+        group=problem.concept,
+    )
+
+
+def prefix_as_prompt(data: JSONObject) -> dict[str, str]:
+    """For `Format.renamed`: beside ``suffix``, the key ``prefix`` is the prompt."""
+    has_both = isinstance(data.get("prefix"), str) and isinstance(data.get("suffix"), str)
+    return {"prefix": "prompt"} if has_both else {}
+
+
+def shown_prompt(problem: Problem) -> str:
+    """The prompt for a reader, with the gap and the suffix if it has them."""
+    return problem.prompt if problem.suffix is None else problem.program_of(GAP)
+
+
+def refuse_gaps(problems: Iterable[Problem], what: str) -> None:
+    """Raise `UserError` if a problem has a suffix. `what` names something that cannot handle one."""
+    if (first := next((problem for problem in problems if problem.suffix is not None), None)) is not None:
+        raise UserError(f"{what} is not for fill-in-the-middle, and problem {quote(first.id)} has a suffix")

@@ -1,0 +1,49 @@
+"""HumanEval-Infilling: HumanEval's solutions with a gap in them, fetched once at a pinned commit.
+
+Bavarian et al., "Efficient Training of Language Models to Fill in the Middle", 2022, arXiv:2207.14255. The data is
+OpenAI's, under the MIT licence. `halo_forge.problems.humaneval` reads its records.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from halo_forge._util.files import Source, open_file, read_records
+from halo_forge.errors import ProblemFileError, quote
+from halo_forge.problems import humaneval
+from halo_forge.problems.base import ProblemSet, build_set
+from halo_forge.problems.pinned import PinnedRepository
+from halo_forge.problems.selection import Selection
+
+NAME = "humaneval-infilling"
+VARIANTS = {  # the first is the default
+    "single-line": "SingleLineInfilling",
+    "multi-line": "MultiLineInfilling",
+    "random-span": "RandomSpanInfilling",
+    "random-span-light": "RandomSpanInfillingLight",
+}
+_PINNED = PinnedRepository(
+    NAME,
+    "openai/human-eval-infilling",
+    "88062ff9859c875d04db115b698ed4b0f0395170",
+    "3637f8666bbd37ee64a98a2360b1b21f06875c64397dd3cdcac074960a2485d1",
+    by_path="a file in the folder data",
+)
+
+
+def load(name: str, selection: Selection) -> ProblemSet:
+    """The set ``humaneval-infilling``, or a variant such as ``humaneval-infilling:random-span``.
+
+    Raises:
+        ProblemFileError: it has no such variant, or can't be fetched.
+    """
+    source = Source(name, ProblemFileError)
+    _, colon, typed = name.partition(":")
+    variant = typed if colon else next(iter(VARIANTS))
+    if variant not in VARIANTS:
+        raise source.bad(f"it has no variant {quote(variant)}; there are: {', '.join(VARIANTS)}")
+    file = _PINNED.root(source) / "data" / f"HumanEval-{VARIANTS[variant]}.jsonl.gz"
+    with open_file(str(file), source) as stream:
+        records = read_records(stream, source)
+        found = build_set(f"{NAME}-{variant}", _PINNED.repository, records, humaneval.FORMAT, source, selection)
+    return replace(found, revision=_PINNED.commit)
