@@ -134,7 +134,9 @@ class Symptoms:
             return self.filtered
         if sample.episode is None and verdict.outcome is Outcome.NO_CODE and is_only_reasoning(sample.text):
             return self.only_reasoning
-        if verdict.outcome is Outcome.RUNTIME_ERROR and (found := _MISSING_MODULE.search(verdict.detail)):
+        # For `long-context`, a model that imports the value from somewhere has failed, and no package would help.
+        may_import = verdict.outcome is Outcome.RUNTIME_ERROR and problem.prompt_tokens is None
+        if may_import and (found := _MISSING_MODULE.search(verdict.detail)):
             return self.missing_modules[found[1] or found[2]]
         if (language := _other_language(problem, sample, verdict)) is not None:
             return self.other_languages[problem.language, language]

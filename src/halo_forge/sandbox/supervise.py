@@ -4,7 +4,7 @@ This is the part of a sandbox that does not depend on how a process is started a
 the output, measures the process tree at intervals, kills it at a limit, and reaps it. It uses neither threads nor
 signal handlers of its own, so any number of process trees can run in parallel, one in each thread.
 
-Limits: the tree is measured 4 to 20 times a second, so it may exceed its memory limit for that long. The
+Limits: the tree is measured every few hundredths of a second, so it may exceed its memory limit for that long. The
 rlimits of each process (`halo_forge.sandbox.environment`) bound the excess.
 """
 
@@ -25,8 +25,10 @@ from halo_forge.sandbox.spawned import OutputStream, SpawnedProcess
 from halo_forge.sandbox.zygote.job import ForkedProcess
 from halo_forge.types import Execution, KilledBy
 
-_SHORTEST_INTERVAL_S, _LONGEST_INTERVAL_S = 0.05, 0.25  # between two measurements
-_INTERVAL_PER_AGE = 0.05
+_MEASURE_EVERY_S = 0.05
+_MEASURE_UNLIMITED_EVERY_S = 0.25  # such trees live for hours, and many side by side
+_EXACT_SHARE_OF_AGE, _EXACT_EVERY_S = 0.1, 1.0  # an exact measurement of memory holds so long, and at most so long
+_GROWTH_MB = 8  # unless the tree's resident size and address space together grow by this much
 _MAX_STARVED = 30.0  # times the wall limit; enough to use all CPU time at the lowest priority, a 70th of a CPU
 
 
@@ -158,10 +160,12 @@ class _Supervisor:
         self.killed_by: KilledBy | None = None
         self.peak_rss_mb: float | None = None
         self.wall_s = self.cpu_s = 0.0
+        self._exact_mb = self._exact_at_size_mb = self._exact_until = 0.0  # the last exact measurement of memory
 
     def loop(self, cancel: threading.Event | None) -> None:
         """Read the output and check the limits, until the process has ended or a limit is reached."""
-        measure_at = self.started + self._interval_s(0.0)
+        interval_s = _MEASURE_EVERY_S if self.gauge.until is None else _MEASURE_UNLIMITED_EVERY_S
+        measure_at = self.started + interval_s
         while self.killed_by is None:
             if cancel is not None and cancel.is_set():
                 raise Cancelled("stopped")
@@ -173,16 +177,7 @@ class _Supervisor:
                 return
             if now >= measure_at and self.killed_by is None:
                 self._measure(now - self.started)
-                # Not from `now`, because on a busy machine measuring can take longer than the interval.
-                measure_at = time.monotonic() + self._interval_s(now - self.started)
-
-    def _interval_s(self, age_s: float) -> float:
-        """The time until the next measurement. It grows with a tree's age, unless that is near its memory limit."""
-        if self.gauge.until is not None:  # such trees live for hours, and many side by side
-            return _LONGEST_INTERVAL_S
-        if (self.peak_rss_mb or 0.0) > self.limits.memory_mb / 2:
-            return _SHORTEST_INTERVAL_S
-        return min(_LONGEST_INTERVAL_S, max(_SHORTEST_INTERVAL_S, age_s * _INTERVAL_PER_AGE))
+                measure_at = time.monotonic() + interval_s  # on a busy machine measuring can take longer
 
     def _transfer(self, ready: set[int]) -> None:
         for stream in self.outputs:
@@ -234,7 +229,16 @@ class _Supervisor:
 
     def _tree_mb(self, usage: proc.TreeUsage) -> float:
         """Memory of the tree. The exact measurement is slow, so it is only made if the limit could be exceeded."""
-        return usage.rss_mb if usage.virtual_mb <= self.limits.memory_mb else self.gauge.memory_mb(usage.pids)
+        max_mb, now = self.limits.memory_mb, time.monotonic()
+        if usage.virtual_mb <= max_mb:
+            return usage.rss_mb
+        # Runtimes such as Java's always reserve more than the limit. So an old tree that is steady is spared.
+        size_mb = usage.rss_mb + usage.virtual_mb
+        is_steady = size_mb < self._exact_at_size_mb + _GROWTH_MB and self._exact_mb < max_mb / 2
+        if not is_steady or now >= self._exact_until:
+            self._exact_mb, self._exact_at_size_mb = self.gauge.memory_mb(usage.pids), size_mb
+            self._exact_until = now + min(_EXACT_EVERY_S, _EXACT_SHARE_OF_AGE * (now - self.started))
+        return self._exact_mb
 
     def _kernel_mb(self, usage: proc.TreeUsage) -> float:
         return 0.0 if self.process.root is None else self.gauge.kernel_mb(self.process.root, usage.pids)
