@@ -155,6 +155,8 @@ class AfterCode(_ResultModel):
     """an estimate of the tokens after those programs"""
     other_programs: Count = 0
     """samples whose judged program would have been another one"""
+    other_programs_passed: Count = 0
+    """those of them that passed as they are, and so might have failed"""
 
 
 class LaterTry(_ResultModel):

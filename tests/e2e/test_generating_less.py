@@ -19,7 +19,10 @@ def test_a_run_says_what_stopping_would_have_done_and_compare_notices_the_option
     halo.write("add.jsonl", {"id": "add", "prompt": "Write add.", "tests": "assert add(1, 2) == 3"})
     halo.write("answers.jsonl", *({"problem_id": "add", "text": text, "n_tokens": 40} for text in ANSWERS))
     run = (*RUN, "--prompts", "add.jsonl", "--samples", "2")
-    assert "would have saved about 49% of the tokens, and changed 1 of 2 programs" in halo(*run, "-o", "whole.json").out
+    assert (
+        "would have saved about 49% of the tokens, and changed 1 of 2 programs (1 of them passed)"
+        in halo(*run, "-o", "whole.json").out
+    )
     assert "--stop-after-code" not in halo(*run, "-o", "cut.json", "--stop-after-code").out.partition("next")[0]
     assert [halo.json(name)["samples"]["passed"] for name in ("whole.json", "cut.json")] == [2, 1]
     assert {line["finish_reason"] for line in halo.lines("cut.samples.jsonl")} == {"code"}
@@ -43,6 +46,7 @@ def test_the_references_of_long_context_pass_a_guess_fails_and_a_module_is_one_o
     assert (right["passed"], guess["passed"], list(right["by_category"])) == (64, 0, ["500 tokens", "1000 tokens"])
     assert right["intervals"]["groups"] == 16
     assert right["intervals"]["pass_at_k"]["1"][0] == pytest.approx(0.779, abs=0.001)  # 0.94 for 64 problems
+    assert "2 of 2 problems worth keeping" in halo("data", "check", "long-context", "--limit", "2").out
     assert "77.9% to 100" in halo("benchmark", "compare", "guess.json", "right.json").out
 
 

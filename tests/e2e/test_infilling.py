@@ -88,6 +88,20 @@ def test_nothing_is_stripped_or_extracted(judge: hf.Judge, answer: str, outcome:
     assert judge(answer, **ADD, **TESTS).outcome is outcome
 
 
+def test_a_gap_may_be_at_the_start_and_a_stored_solution_may_be_the_whole_program(halo: CommandLine) -> None:
+    start = {"id": "start", "prompt": "", "suffix": "print(math.isqrt(9))", "expected_output": "3", "language": "py"}
+    halo.write("gaps.jsonl", start, {"id": "add"} | ADD | TESTS)
+    whole = f"{ADD['prompt']} + {ADD['suffix']}"
+    halo.write("s.jsonl", {"id": "start", "completion": "import math\n"}, {"id": "add", "solution": whole})
+    assert halo("benchmark", "score", "s.jsonl", "--prompts", "gaps.jsonl", "-o", "r.json").status == 0
+    assert halo.json("r.json")["passed"] == 2
+
+
+def test_an_empty_cell_of_a_spreadsheet_is_an_empty_suffix(tmp_path: Path) -> None:
+    (tmp_path / "gaps.csv").write_text("prefix,suffix,tests\nx = 1,+ 1,assert x\nx = 2,,assert x\n")
+    assert [one.suffix for one in load_problems(str(tmp_path / "gaps.csv")).problems] == ["+ 1", ""]
+
+
 def test_a_reward_takes_the_prefix_from_its_column_if_the_prompt_has_a_template() -> None:
     columns = {"suffix": [ADD["suffix"]] * 2, "tests": [TESTS["tests"]] * 2}
     templated = [f"<|fim_prefix|>{ADD['prompt']}<|fim_suffix|>{ADD['suffix']}<|fim_middle|>"] * 2

@@ -46,10 +46,10 @@ def returning(result: str, problem: Problem, reference: ast.Module | None) -> st
     """A program whose functions do nothing but return `result`; ``None`` if their names are not known."""
     if reference is not None:
         tree = copy.deepcopy(reference)
-        for node in ast.walk(tree):
-            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-                node.body = ast.parse("pass" if node.name == "__init__" else f"return {result}").body
-        return ast.unparse(tree)
+        functions = [node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
+        for node in functions:
+            node.body = ast.parse("pass" if node.name == "__init__" else f"return {result}").body
+        return ast.unparse(tree) if functions else None  # otherwise it would be the reference itself
     if (called := _CALLED.fullmatch(problem.entry_point or "")) is None:
         return None
     function = f"def {called[2]}(*args, **kwargs): return {result}"

@@ -113,8 +113,8 @@ def _make_from_functions(
     python = find_interpreter(environment)
     snapshot = read_repository(root, history)
     tree, tests = snapshot.tree, request.tests
-    inputs = {"files": tree.digest, "packages": python.packages, "--since": since and str(since), "--tests": tests}
-    inputs |= {"--fill-in": spec.fill_in}
+    options = {"--since": since and str(since), "--tests": tests, "--fill-in": spec.fill_in}
+    inputs = {"files": tree.digest, "packages": python.packages, **options}
     with open_judge(replace(spec.judge_config(), python=environment), cancel) as opened:
         checkout = Checkout(opened.context, python, tree, import_roots(root, tree, python), (root, output))
         modules = read_modules(checkout)

@@ -78,9 +78,8 @@ def choose(engine: object, model: str) -> str:
     """
     known = _known(engine, [token for name in TEMPLATES for token in tokens_of(name)])
     if known is None:
-        raise ModelError(
-            f"the tokens of {model} cannot be seen here; give {_OPTION} with one of {', '.join(TEMPLATES)}"
-        )
+        advice = f"give {_OPTION} with one of {', '.join(TEMPLATES)}"
+        raise ModelError(f"the server or engine of {model} does not report its tokens; {advice}")
     fitting = [name for name in TEMPLATES if all(token in known for token in tokens_of(name))]
     if not fitting:
         advice = f"choose a model for code completion, or give its own template with {_OPTION}"

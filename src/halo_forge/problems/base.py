@@ -282,6 +282,8 @@ def read_problem(record: Record, form: Format, source: Source) -> Problem:
     if isinstance(suffix := record.data.get("suffix"), str) and suffix and "suffix" not in form.keys:
         what = "'suffix' makes this a fill-in-the-middle problem, which needs halo-forge's own keys or HumanEval's"
         raise source.bad(f"{what}; if the key means something else, rename it", record)
+    if "suffix" in form.keys and "suffix" in record.columns:  # a spreadsheet has no other way to write an empty one
+        record = replace(record, data={"suffix": ""} | record.data)
     if names := form.renamed(record.data):
         kept = {key: value for key, value in record.data.items() if key not in names}
         record = replace(record, data=kept | {new: record.data[old] for old, new in names.items()})

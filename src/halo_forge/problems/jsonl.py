@@ -127,9 +127,16 @@ class ProblemRecord(StrictRecord):
     stop: list[Stop] | None = None
 
 
+class GapAtStartRecord(ProblemRecord):
+    """A problem with a suffix, and no code before its gap."""
+
+    prompt: Characters
+
+
 def to_problem(record: Record, source: Source) -> Problem:
     """The problem that a record describes."""
-    fields = checked(ProblemRecord, record, source)
+    starts_with_gap = record.data.get("suffix") is not None and not str(record.data.get("prompt") or "").strip()
+    fields = checked(GapAtStartRecord if starts_with_gap else ProblemRecord, record, source)
     language = _language(fields, record, source)
     cases = [Case(case.stdin, case.expected_output or "") for case in fields.cases or ()]
     if fields.expected_output is not None or fields.stdin is not None:

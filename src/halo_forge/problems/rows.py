@@ -75,7 +75,7 @@ _OF_SHAPES = {id(shape): _data_set_format(shape) for shape in (*SHAPES.values(),
 FORMAT = replace(jsonl.FORMAT, of_record=lambda row: _OF_SHAPES.get(id(_shape(row)), jsonl.FORMAT))
 """The format that reads each record as halo-forge's own or as a data set's, whichever fits it."""
 
-COLUMNS = frozenset({*jsonl.ID_KEYS, *jsonl.OTHER_NAMES, *USUAL.statement, *_ALWAYS_TESTS, "input", "inputs"})
+COLUMNS = frozenset({*jsonl.ID_KEYS, *jsonl.OTHER_NAMES, *USUAL.statement, *_ALWAYS_TESTS, "input", "inputs", "prefix"})
 """Keys that are read in addition to those of `FORMATS`."""
 TEST_COLUMNS = frozenset(
     {*jsonl.TEST_KEYS, *(path.partition(".")[0] for shape in (*SHAPES.values(), USUAL) for path in shape.tests)}

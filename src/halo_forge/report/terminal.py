@@ -271,6 +271,7 @@ def _facts(result: Result) -> Iterator[Text]:
     if (after := result.after_code) is not None and tokens.completion:
         share = after.tokens / tokens.completion
         other = f"{after.other_programs:,} of {pluralise(result.samples.total + result.unscored, 'program')}"
+        other += f" ({after.other_programs_passed:,} of them passed)" if after.other_programs else ""
         if share >= _WORTH_STOPPING:
             yield Text(f"--stop-after-code would have saved about {share:.0%} of the tokens, and changed {other}")
     if result.cost is not None:

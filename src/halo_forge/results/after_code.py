@@ -37,9 +37,10 @@ class AfterCodeTally:
     _tokens: float = 0.0
     _samples: int = 0
     _other_programs: int = 0
+    _other_programs_passed: int = 0
     _endings: dict[str, ProgramEnd | None] = field(default_factory=dict)
 
-    def add(self, problem: Problem, sample: Sample) -> None:
+    def add(self, problem: Problem, sample: Sample, *, passed: bool = False) -> None:
         """Count a sample of `problem`."""
         text = sample.text
         if not sample.n_tokens or sample.form is not SampleForm.SOLUTION:
@@ -57,13 +58,20 @@ class AfterCodeTally:
             tokens, counted = sample.n_tokens, (sample.reasoning or "") + text
         self._tokens += tokens * _pieces(text[len(cut) :]) / _pieces(counted)
         self._samples += 1
-        self._other_programs += ending.program(cut) != ending.program(text)
+        if ending.program(cut) != ending.program(text):
+            self._other_programs += 1
+            self._other_programs_passed += passed
 
     def count(self) -> AfterCode | None:
         """The counts for the result; ``None`` if no answer would have been shorter."""
         if not self._samples:
             return None
-        return AfterCode(samples=self._samples, tokens=max(0, round(self._tokens)), other_programs=self._other_programs)
+        return AfterCode(
+            samples=self._samples,
+            tokens=max(0, round(self._tokens)),
+            other_programs=self._other_programs,
+            other_programs_passed=self._other_programs_passed,
+        )
 
 
 def _pieces(text: str) -> int:

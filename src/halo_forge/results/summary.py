@@ -248,7 +248,7 @@ def summarize(
         if (problem := by_id.get(one.sample.problem_id)) is not None:
             summary.add(problem, one)
             if could_stop:
-                after_code.add(problem, one.sample)
+                after_code.add(problem, one.sample, passed=one.verdict.passed)
     instances = instance_ids(problems.problems)
     result = summary.result(
         ks, run, wanted, metrics=metrics, prices=prices, measured=measured, instances=instances, load_s=load_s

@@ -101,7 +101,7 @@ class Symptoms:
         if sample.episode is None and THINK.start not in sample.text:
             if THINK.end in sample.text:
                 self.thinking_opened.add(sample)
-            elif verdict.passed and sample.finish_reason is not FinishReason.STOP:
+            elif verdict.passed and sample.finish_reason not in (FinishReason.STOP, FinishReason.CODE):
                 self.passed_without_thinking.add(sample)
         said = sample.text if sample.episode is None else _replies(sample.episode)  # many ways lead to one patch
         text = hash(said) if said else None

@@ -7,7 +7,7 @@ import heapq
 import threading
 import time
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from halo_forge._util.periodic import periodically
@@ -43,6 +43,7 @@ class Counts:
         total: samples that the run will have when it is complete.
         to_generate: samples that this session has to generate.
         scope: the samples of earlier sessions that count; ``None`` means all.
+        groups: the `Problem.group` of each problem that has one.
         already_generated, already_judged: samples from earlier sessions; see `resumed`.
         generated_now, judged_now: samples from this session.
         tokens: tokens that this session generated.
@@ -57,6 +58,7 @@ class Counts:
     total: int
     to_generate: int
     scope: Scope | None = None
+    groups: Mapping[str, str] = field(default_factory=dict)
     try_number: int = 1
     already_generated: int = 0
     already_judged: int = 0
@@ -159,7 +161,9 @@ class Counts:
         with self._lock:  # held only briefly, because the judging threads wait for it
             problems = [(name, one.n, one.passed, one.timed, one.seconds) for name, one in self._problems.items()]
             outcomes = tuple((outcome, count) for outcome, count in self._outcomes.items() if count)
-        pass_at_1 = mean_pass_at_k([(n, passed) for _, n, passed, _, _ in problems if n], 1)
+        counts = {name: (n, passed) for name, n, passed, _, _ in problems if n}
+        groups = [self.groups.get(name, name) for name in counts] if self.groups else None
+        pass_at_1 = mean_pass_at_k(list(counts.values()), 1, groups)
         means = [(name, seconds / timed) for name, _, _, timed, seconds in problems if timed]
         results = InterimResults(pass_at_1, outcomes, tuple(heapq.nlargest(3, means, key=lambda mean: mean[1])))
         self._interim_results = (now, results)

@@ -53,7 +53,8 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
         judging = source.within_context(opened) if isinstance(source, FromModel) else opened
         outputs = Outputs.checked(spec, source.output)
         settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
-        counts = Counts(total=source.total, to_generate=0, scope=source.scope)
+        groups = {problem.id: problem.group for problem in judging.problems.problems if problem.group is not None}
+        counts = Counts(total=source.total, to_generate=0, scope=source.scope, groups=groups)
         with source.open_store(settings, judging, counts.resumed) as store:
             settings["sandbox"] = add_sandbox(store, judging.sandbox.tier.value, listener)
             is_whole = _is_whole_run(store, source.scope, listener)

@@ -44,6 +44,8 @@ def prompt_notes(
 def fim_note(template: str, missing_tokens: Sequence[str], *, is_given: bool) -> Note:
     """The template for fill-in-the-middle and the reason for it. A wrong one only lowers the score, so it is shown."""
     named = f"{template}, which is {fim.TEMPLATES[template]}" if template in fim.TEMPLATES else repr(template)
+    if template not in fim.TEMPLATES and "{suffix}" not in template:
+        return Note(f"WARNING: the template {named} has no {{suffix}}, so the model never sees it", alarming=True)
     if missing_tokens:
         lacks = f"the model has no token {missing_tokens[0]}, so expect a low score"
         return Note(f"WARNING: fill-in-the-middle with the template {named}: {lacks}", alarming=True)

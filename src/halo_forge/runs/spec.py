@@ -228,6 +228,8 @@ class RunSettings(ScoreSettings):
             raise UserError(f"--few-shot {self.few_shot} needs the number of examples a problem; add --n-few-shot N")
         if self.few_shot is not None and self.protocol is not None:
             raise UserError(f"--protocol {self.protocol} has its own prompt, without examples; leave --few-shot out")
+        if self.stop_after_code and self.prompt_style is PromptStyle.COMPLETION:
+            raise UserError("--stop-after-code is for chat answers, and a completion has stop sequences; leave it out")
         if self.stop_after_code and self.protocol is not None:
             raise UserError(f"--protocol {self.protocol} decides where an answer ends; leave --stop-after-code out")
         return self

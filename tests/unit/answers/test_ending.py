@@ -12,6 +12,7 @@ from halo_forge.types import Case, CustomTest, Language, Problem
 ADD = Problem("add", "Write add(a, b).", Language.PYTHON, tests="assert add(1, 2) == 3", entry_point="add")
 TWO = Problem("two", "Write encode and decode.", Language.PYTHON, tests="assert decode(encode('a')) == 'a'")
 STUB = replace(ADD, prompt='def half(x):\n    return x / 2\n\n\ndef add(a, b):\n    """Add."""\n', prompt_is_code=True)
+STACK = Problem("stack", "Write a class Stack with push.", Language.PYTHON, tests="assert Stack().push(1) == 1")
 SUM = Problem("sum", "Print the sum of two numbers.", Language.CPP, cases=(Case("1 2", "3"),))
 
 
@@ -38,7 +39,9 @@ PROSE = "\nThis adds the two numbers.\n"
         (ADD, block('def add(a, b):\n    """Use:\n```\nadd(1, 2)\n```\n    """\n    return a + b')),
         (STUB, block('def add(a, b):\n    """Add."""') + block("def add(a, b):\n    return half(2 * a) + b")),
         (TWO, block("def encode(s):\n    return s") + block("def decode(s):\n    return s")),
+        (STACK, block("class Stack:\n    def push(self, item):\n        return item")),
         (SUM, MAIN),
+        (SUM, MAIN.replace("int main", "int add(int, int);\nint add(int a, int b) { return a + b; }\nint main")),
         (SUM, block("int add(int a, int b) { return a + b; }", "cpp") + MAIN),
         (SUM, block("1 2", "text") + block("3", "") + MAIN),
     ],
@@ -58,6 +61,15 @@ def test_an_answer_ends_with_its_first_complete_program(problem: Problem, kept: 
         (ADD, block("from helpers import plus\n\ndef add(a, b):\n    return plus(a, b)")),
         (ADD, block("def add(a, b):\n    # ... as before\n    return a")),
         (ADD, block("print(add(1, 2))")),
+        (ADD, block("def add(a, b):\n    return sum(map(number, (a, b)))")),
+        (ADD, block("from math import *\n\ndef add(a, b):\n    return plus(a, b)")),
+        (ADD, block("def add(a, b):\n    # TODO\n    return None")),
+        (ADD, "Step 1, the edge case:\n" + block("def add(a, b):\n    if not a:\n        return b")),
+        (replace(ADD, prompt=f"Fix this:\n{RIGHT}"), f"Your code:\n{RIGHT}"),
+        (STACK, block("class Stack:\n    def __init__(self):\n        self.items = []")),
+        (STACK, block("class Stack:\n    def push(self, item):\n        return self.checked(item)")),
+        (SUM, MAIN.replace("int main", "int add(int, int);\nint main")),
+        (replace(SUM, language=Language.BASH), block("touch sum.sh\nchmod +x sum.sh", "bash")),
         (ADD, block("function add(a, b) { return a + b; }", "javascript")),
         (SUM, block('#include <cstdio>\nint main() { puts("3"); }', "cpp")),  # it reads nothing
         (SUM, MAIN.replace("<iostream>", '"sum.h"')),

@@ -36,8 +36,8 @@ def test_code_llamas_tokens_start_with_a_space() -> None:
     [
         (Model(fim.tokens_of("starcoder")), "fit starcoder and mellum; see its model card, and give --fim-template"),
         (Model(["<|fim_prefix|>"]), "has none of the known tokens"),
-        (Model(None), "cannot be seen here; give --fim-template"),
-        (object(), "cannot be seen here"),
+        (Model(None), "does not report its tokens; give --fim-template"),
+        (object(), "does not report its tokens"),
     ],
 )
 def test_nothing_is_guessed(engine: object, says: str) -> None:

@@ -5,18 +5,22 @@ program. The point depends only on the text before it, so it is the same for a s
 
 In doubt there is no such point, and the model ends its answer itself: stopping too early would change a verdict.
 
-Limits: only in Python is it noticed that a program calls a helper which a later block may define.
+Limits: a first program that looks complete ends the answer, even if the model would have extended or corrected it.
+Outside Python, a missing helper is only noticed by its prototype.
 """
 
 from __future__ import annotations
 
+import builtins
 import keyword
 import re
+import typing
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import islice
 
 from halo_forge import thinking
+from halo_forge._util.text import without_spaces
 from halo_forge.answers.extract import extract_program, normalize
 from halo_forge.answers.extract.blocks import parse_blocks
 from halo_forge.answers.extract.choice import is_finished_code
@@ -31,8 +35,15 @@ FENCE_AND_LINE_BREAK = re.compile(r"(?:```|~~~)[ \t\r]*+\n")
 _MAX_FENCES = 20  # limits the time, because the answer is read again up to each of them
 _MAX_TESTS = 100_000  # characters that are searched for calls; longer tests only have more data
 _PLAIN_CALL = re.compile(r"(?<![\w$.:>])([A-Za-z_$][\w$]*+)\(")  # f(x), but not a.f(x), a::f(x) or a->f(x)
+_METHOD_CALL = re.compile(r"(?<![\w$.])([\w$]++)(?:\([^()\n]*+\))?\.([\w$]++)\(")  # stack.push(1), Stack().push(1)
+_OWN_METHOD_CALL = re.compile(r"\bself\.(\w++)\(")
 # #include "stack.h", import … from "./stack", require("./stack"), mod stack;
 _NEEDS_OWN_FILE = re.compile(r"""^[ \t]*+(?:#[ \t]*include[ \t]*"|mod \w+;)|(?:from |require\()['"]\.""", re.M)
+_PROTOTYPE = re.compile(r"^(?!return\b)\w[^\n=(){};]{0,200}[ *&](\w++)\([^(){};]*+\);", re.M)  # int twice(int);
+_TO_DO = re.compile(r"(?:#|//|/\*).{0,200}?(?:TODO|FIXME|(?:goes|code|logic|implementation) here)", re.I)
+# The line before a block that is only the first part of a program.
+_FIRST_STEP = re.compile(r"\bstep 1\b|^\W*+first\b|\b(?:start|begin) (?:with|by)\b|\b(?:skeleton|outline)\b", re.I)
+_OF_PYTHON = frozenset({*keyword.kwlist, *keyword.softkwlist, *dir(builtins), "__file__", "include"})
 
 
 @dataclass(frozen=True)
@@ -72,19 +83,55 @@ class ProgramEnd:
         if program is None or open_literal(program, 0, len(program), language):  # the fence is inside a string
             return False
         code = Code(program, language)
-        if not is_finished_code(code, code.last(self._tested)) or self._needs_more(code):
+        if self._is_draft(code, text) or self._needs_more(code):
             return False
         if self.problem.tests is not None:
-            return bool(self._tested) and self._tested <= code.defined
+            return bool(self._tested) and self._tested <= code.defined and self._has_tested_methods(code)
+        if language is Language.BASH and not program.startswith("#!"):  # it may only show how to create the script
+            return False
         has_input = self.problem.interactor is not None or any(case.stdin.strip() for case in self.problem.cases)
         return code.is_program and (code.writes or not self.problem.cases) and (code.reads or not has_input)
+
+    def _is_draft(self, code: Code, answer: str) -> bool:
+        """Whether the code of an answer's last block is unfinished, or only quoted from the problem."""
+        if not is_finished_code(code, code.last(self._tested)) or _TO_DO.search(code.text):
+            return True
+        if without_spaces(code.text) in self._prompt_without_spaces:
+            return True
+        before_block = re.split("```|~~~", answer)[-3:-2]
+        return any(_FIRST_STEP.search(prose.rstrip().rpartition("\n")[2]) for prose in before_block)
 
     def _needs_more(self, code: Code) -> bool:
         """Whether a program uses something that a later block or file may define."""
         if code.language is not Language.PYTHON:
-            return _NEEDS_OWN_FILE.search(code.text) is not None
-        has_all_names = re.search(r"\bimport[ \t]+\*", code.masked) is not None
-        return not has_all_names and bool(_undefined_calls(code) - self._given)
+            prototypes = _PROTOTYPE.findall(code.masked) if code.language in (Language.C, Language.CPP) else []
+            return _NEEDS_OWN_FILE.search(code.text) is not None or not all(_has_body(code, one) for one in prototypes)
+        missing = code.undefined - self._given - _OF_PYTHON
+        if "typing import *" in code.masked:
+            missing -= set(dir(typing))
+        methods = set(_OWN_METHOD_CALL.findall(code.masked)) - code.defined
+        return bool(missing) or any(f"self.{name} =" not in code.masked for name in methods)
+
+    def _has_tested_methods(self, code: Code) -> bool:
+        """Whether a class has the methods that the prompt names and the tests call."""
+        return not re.search(r"\b(?:class|struct)\b", code.masked) or self._tested_methods <= code.words
+
+    @cached_property
+    def _tests(self) -> Code:
+        return Code((self.problem.tests or "")[:_MAX_TESTS], self.problem.language)
+
+    @cached_property
+    def _prompt_words(self) -> set[str]:
+        return set(re.findall(r"[\w$]+", self.problem.prompt))
+
+    @cached_property
+    def _prompt_without_spaces(self) -> str:
+        return without_spaces(self.problem.prompt)
+
+    @cached_property
+    def _tested_methods(self) -> set[str]:
+        calls = _METHOD_CALL.findall(self._tests.masked)
+        return {method for owner, method in calls if owner not in self._tests.imported} & self._prompt_words
 
     @cached_property
     def _given(self) -> set[str]:
@@ -101,12 +148,10 @@ class ProgramEnd:
         named = set() if problem.entry_point is None else set(problem.entry_point.replace("()", "").split("."))
         if named and problem.prompt_starts_program:  # the prompt has all other functions
             return frozenset(named)
-        tests = Code((problem.tests or "")[:_MAX_TESTS], problem.language)
         # The tests also call the standard library. What they need from the answer, the prompt has asked for.
-        asked = _undefined_calls(tests).intersection(re.findall(r"[\w$]+", problem.prompt))
-        return frozenset(named | (asked - self._given))
+        called = self._tests.undefined.intersection(_PLAIN_CALL.findall(self._tests.masked))
+        return frozenset(named | ((called & self._prompt_words) - set(keyword.kwlist) - self._given))
 
 
-def _undefined_calls(code: Code) -> set[str]:
-    """The functions and classes that code calls, and neither defines nor imports."""
-    return code.undefined.intersection(_PLAIN_CALL.findall(code.masked)).difference(keyword.kwlist)
+def _has_body(code: Code, function: str) -> bool:
+    return re.search(rf"\b{function}\([^(){{}};]*+\)[^{{}};]{{0,100}}\{{", code.masked) is not None

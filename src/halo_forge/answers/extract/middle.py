@@ -20,6 +20,8 @@ def with_gap_filled(problem: Problem, sample: Sample) -> tuple[Problem, Sample]:
         return problem, sample
     if sample.finish_reason in _UNANSWERED:
         program = ""  # an empty gap may pass, but the model has not chosen it
+    elif sample.form is SampleForm.PROGRAM:
+        program = sample.text
     elif problem.blank is not None:
         before, after = around_body(problem)  # the whole file, of which the model saw a part
         program = before + sample.text + after

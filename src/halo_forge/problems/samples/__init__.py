@@ -67,6 +67,7 @@ def _numbered(
     with_prose_prompt = {
         problem.id for problem in problem_set.problems if not problem.prompt_is_code and is_prose(problem.prompt)
     }
+    prefixes = {one.id: one.prompt.strip() for one in problem_set.problems if one.suffix is not None}
     ids, indices = ProblemIds(problem_set), SampleIndices()
     seen = selected = 0
     if os.path.isdir(path):
@@ -81,6 +82,9 @@ def _numbered(
             key = problem_id, indices.next(problem_id, answer)
             if problem_id in with_prose_prompt and answer.fields["form"] is SampleForm.COMPLETION:
                 answer.fields["form"] = SampleForm.SOLUTION  # no program begins with the question
+            prefix, text = prefixes.get(problem_id), answer.fields["text"]
+            if prefix and answer.fields["form"] is SampleForm.SOLUTION and text.lstrip().startswith(prefix):
+                answer.fields["form"] = SampleForm.PROGRAM  # its gap is filled already
             if key not in without:
                 yield answer, key
     if seen == 0:
