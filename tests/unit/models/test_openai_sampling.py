@@ -40,6 +40,18 @@ def test_each_server_gets_the_settings_by_its_names(owner: str, penalty: str) ->
     assert owner != "llamacpp" or body["samplers"][:3] == ["penalties", "temperature", "top_k"]
 
 
+def test_llama_server_drops_negligible_tokens_first() -> None:
+    body = sent("llamacpp", temperature=0.5)
+    assert (body["samplers"], body["min_p"]) == (["min_p", "temperature", "top_p"], 2.0**-22)
+
+
+@pytest.mark.parametrize(
+    "settings", [{"temperature": 0.0}, {"presence_penalty": 1.0}, {"request_fields": {"temperature": 2}}]
+)
+def test_no_tokens_are_dropped_if_that_could_change_the_answer(settings: Body) -> None:
+    assert sent("llamacpp", **settings)["min_p"] == 0.0
+
+
 @pytest.mark.parametrize("owner", ["vllm", "me"])
 @pytest.mark.parametrize(
     ("settings", "field", "option"),

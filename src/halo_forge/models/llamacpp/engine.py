@@ -42,7 +42,7 @@ from typing import Any
 
 from halo_forge import thinking
 from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused
-from halo_forge.models import fim, prompting, token_healing
+from halo_forge.models import fim, negligible_tokens, prompting, token_healing
 from halo_forge.models.base import (
     OFF,
     Capabilities,
@@ -62,7 +62,6 @@ from halo_forge.models.llamacpp.stream import Stream
 from halo_forge.models.messages import Prompt, Reply, Request, Tool
 from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.request_pool import ThreadRequestPool
-from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import JSONObject, PromptStyle
 
 _SLOTS, _GPU_SLOTS = 16, 64
@@ -70,8 +69,6 @@ _LLAMA_CPP_NAMES = {"repetition_penalty": "repeat_penalty"}  # of settings that 
 _SAMPLES_PER_REQUEST = 4  # they share the processing of their prompt
 _CACHE_SHARE = 0.25  # of the machine's memory, for the keys and values of all slots
 _GPU_CACHE_SHARE = 0.5  # of the GPUs' memory that the weights leave free
-# Tokens that are this much less probable than the first choice. A million of them are less than float32 can add to 1.
-_NEGLIGIBLE = 2.0**-44
 _DEFAULT_CONTEXT = 4096  # if the file does not give one
 _TOOL_ADVICE = "give it a chat template that handles tools with --engine-option chat_template=FILE"
 _TEST_TOOL = Tool("test", "Shows whether the template prints tools", {"type": "object", "properties": {}})
@@ -374,21 +371,14 @@ def _generate(
 
 
 def sampler_fields(settings: SamplingSettings) -> JSONObject:
-    """The request's fields for llama.cpp's samplers. Only those that are listed are applied, in their order.
-
-    One thread samples for all slots, and computing the probabilities of a whole vocabulary limits the speed of a GPU.
-    So if min-p is free, it first drops the `_NEGLIGIBLE` tokens, which needs only a comparison for each.
-    """
-    fields: JSONObject = {
+    """The request's fields for llama.cpp's samplers. Only those that are listed are applied, in their order."""
+    return {
         "samplers": ["penalties", "temperature", "top_k", "top_p", "min_p"],
         "temperature": settings.temperature,
         "top_p": settings.top_p,
         **{_LLAMA_CPP_NAMES.get(name, name): value for name, value in (OFF | settings.in_use(OFF)).items()},
+        **negligible_tokens.dropped_first(settings, penalties=True),
     }
-    if settings.min_p is None and settings.top_k is None and speedups_enabled():
-        fields["samplers"] = ["penalties", "min_p", "temperature", "top_p"]
-        fields["min_p"] = _NEGLIGIBLE**settings.temperature  # the ratio before the temperature is applied
-    return fields
 
 
 def _unknown_turn_ends(model: RunningModel, arguments: JSONObject) -> list[str]:

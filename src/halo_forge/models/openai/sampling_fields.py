@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum, auto
 
 from halo_forge.errors import ModelError
-from halo_forge.models import fim
+from halo_forge.models import fim, negligible_tokens
 from halo_forge.models.base import OFF, SamplingSettings
 from halo_forge.models.openai.kinds import LLAMACPP, OLLAMA, SGLANG, VLLM, Api, ServedModel
 from halo_forge.types import JSONObject
@@ -47,6 +47,10 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
         for name, value in kind.extra_fields.items()
         if name not in unsent and name not in settings.in_use(OFF)
     }
+    # Any other setting could change the order of the samplers, or the temperature that the limit is computed for.
+    if kind is LLAMACPP and settings.temperature > 0 and not (left or settings.in_use(OFF) or settings.request_fields):
+        # The server's own penalties must stay off, so their sampler is not listed.
+        fields |= negligible_tokens.dropped_first(settings, penalties=False)
     # Servers leave special tokens out of the text, where the stop sequences have to find them.
     if settings.fim_template is not None and kind is LLAMACPP:
         fields["preserved_tokens"] = list(fim.end_tokens(settings.fim_template))
