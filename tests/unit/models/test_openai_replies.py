@@ -232,6 +232,13 @@ def test_ollama_gets_a_completion_without_its_chat_template(name: str, owner: st
     assert (sample.text, sample.n_tokens, sample.anomalies) == ("code", 90, None)
 
 
+def test_ollama_fills_a_gap_without_its_default_penalty() -> None:
+    gap = replace(CODE, suffix="\n")
+    with ollama() as server:
+        ask(server, [gap], prompt_style=PromptStyle.COMPLETION, fim_template="<P>{prefix}<S>{suffix}<M>", top_k=3)
+    assert {"num_predict": 512, "top_k": 3, "repeat_penalty": 1.0}.items() <= server.asked[-1].body["options"].items()
+
+
 def test_an_ollama_that_shifts_its_context_all_the_same_is_noticed() -> None:
     with ollama(prompt_tokens=4050) as server:
         (sample,) = ask(server)

@@ -115,9 +115,10 @@ def request_body(request: Request, settings: SamplingSettings, form: RequestForm
         sampling["stop_sequences" if form.api is Api.MESSAGES else "stop"] = list(stops)
     if request.count > 1:
         sampling["n"] = request.count
+    optional = form.optional(settings)
     if form.api.is_ollamas:
-        sampling = {"options": sampling, "truncate": False, "shift": False}
-    body = {"model": form.model.name, **sampling, **form.optional(settings), **_prompt_fields(prompt, form)}
+        sampling = {"options": sampling | optional.pop("options", {}), "truncate": False, "shift": False}
+    body = {"model": form.model.name, **sampling, **optional, **_prompt_fields(prompt, form)}
     is_shortened = max_tokens < settings.max_total_tokens
     if is_shortened and (count_in(body.get("thinking"), "budget_tokens") or 0) >= max_tokens:
         del body["thinking"]  # Anthropic would refuse the budget, and not say whether the prompt fits

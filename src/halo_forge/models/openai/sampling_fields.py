@@ -56,6 +56,9 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
         fields["preserved_tokens"] = list(fim.end_tokens(settings.fim_template))
     if settings.fim_template is not None and kind in (VLLM, SGLANG):
         fields["skip_special_tokens"] = False
+    if settings.fim_template is not None and api.is_ollamas:
+        # Ollama 0.24 penalises repeated tokens by default, and the code in a gap repeats the names around it.
+        fields["options"] = {_LLAMACPP_NAMES.get(name, name): off for name, off in OFF.items() if name not in left}
     if settings.stop_after_code and kind is LLAMACPP:
         fields["timings_per_token"] = True  # a stream that is closed never gets the counts at its end
     if settings.reuses_prompts and (api is Api.MESSAGES or model.is_openrouter):
