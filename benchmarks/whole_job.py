@@ -1,6 +1,7 @@
 """How much CPU time does a whole job take, server and harness, with halo-forge, Inspect and lm-evaluation-harness?
 
-Each gets a new llama-server of the same build with the same model, and the same prompts, limits and concurrency.
+Each gets a new llama-server of the same build with the same model, and the same prompts, limits and concurrency. They
+run side by side, so that changes in the speed of a shared machine affect them alike.
 
     python benchmarks/whole_job.py MODEL.gguf PROBLEMS.jsonl PEERS/bin      # llama-server on the PATH
 
@@ -22,6 +23,8 @@ import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ProcessPoolExecutor
+from functools import partial
 from pathlib import Path
 
 import httpx
@@ -118,15 +121,13 @@ def main() -> None:
     given = parser.parse_args()
     print(f"{measured_on()}\n\n| harness | server | harness | together | ratio | prompt tokens computed | generated |")
     print("|---|--:|--:|--:|--:|--:|--:|")
-    first = None
-    for name in ("halo-forge", "Inspect", "lm-evaluation-harness", "halo-forge --stop-after-code"):
-        server_s, harness_s, work = measure(name, given)
+    names = ("halo-forge", "Inspect", "lm-evaluation-harness", "halo-forge --stop-after-code")
+    with ProcessPoolExecutor(len(names)) as pool:
+        measured = list(pool.map(partial(measure, given=given), names))
+    ours = sum(measured[0][:2])
+    for name, (server_s, harness_s, work) in zip(names, measured, strict=True):
         total = server_s + harness_s
-        first = first or total
-        print(
-            f"| {name} | {server_s:.0f} s | {harness_s:.0f} s | {total:.0f} s | {total / first:.2f} | {work} |",
-            flush=True,
-        )
+        print(f"| {name} | {server_s:.0f} s | {harness_s:.0f} s | {total:.0f} s | {total / ours:.2f} | {work} |")
 
 
 if __name__ == "__main__":
