@@ -20,7 +20,7 @@ from typing import Any
 
 from halo_forge.episode import Episode
 from halo_forge.languages import Language as Language  # re-exported, because other modules import it from here
-from halo_forge.project import Blank, Instance, Project, RepositoryFunction
+from halo_forge.project import PLACEHOLDER, Blank, Instance, Project, RepositoryFunction
 from halo_forge.usage import HasUsage, Usage
 from halo_forge.work import Work
 
@@ -384,7 +384,20 @@ class Problem:
 
     def program_of(self, text: str, form: SampleForm = SampleForm.COMPLETION) -> str:
         """The whole program for an answer's code. This is the one place that joins the prompt and a completion."""
-        return self.prompt + text + (self.suffix or "") if form is SampleForm.COMPLETION else text
+        if form is not SampleForm.COMPLETION:
+            return text
+        if self.suffix is not None and self.blank is not None:
+            return text.join(self.around_body())  # the whole file, of which the model saw a part
+        return self.prompt + text + (self.suffix or "")
+
+    def around_body(self) -> tuple[str, str]:
+        """The text of its file before and after the body that a repository's function lacks."""
+        assert self.project is not None
+        assert self.blank is not None
+        lines = self.project.files[self.project.editable[0]].split("\n")
+        at = next(at for at in range(self.blank.line, len(lines)) if lines[at].strip() == PLACEHOLDER)
+        # The suffix starts with the body's last line break, so that an answer need not end with one.
+        return "\n".join([*lines[:at], ""]), "\n".join(["", *lines[at + 1 :]])
 
     def given_code(self, form: SampleForm) -> str | None:
         """The start of the program that the problem gives to an answer of this form; ``None`` if there is none."""

@@ -38,7 +38,7 @@ def prefix_as_prompt(data: JSONObject) -> dict[str, str]:
 
 def shown_prompt(problem: Problem) -> str:
     """The prompt for a reader, with the gap and the suffix if it has them."""
-    return problem.prompt if problem.suffix is None else problem.program_of(GAP)
+    return problem.prompt if problem.suffix is None else GAP.join((problem.prompt, problem.suffix))
 
 
 def refuse_gaps(problems: Iterable[Problem], what: str) -> None:

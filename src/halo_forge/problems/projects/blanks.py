@@ -15,7 +15,6 @@ from typing import Annotated
 from pydantic import BaseModel, ConfigDict, Field
 
 from halo_forge.answers.code_blocks import code_block
-from halo_forge.answers.extract.middle import around_body
 from halo_forge.errors import quote
 from halo_forge.problems.fields import Text
 from halo_forge.problems.projects.keys import TextOrPath
@@ -77,7 +76,7 @@ def with_blank(problem: Problem, fields: BlankRecord, tree: Tree) -> Problem:
 
 def _as_gap(problem: Problem, body: str, tokens: int) -> Problem:
     """The problem for a completion model, which gets about so many tokens of the file around the `body`."""
-    before, after = around_body(problem)
+    before, after = problem.around_body()
     room = tokens * _CHARACTERS_PER_TOKEN
     # What one side does not need goes to the other. Only whole lines are kept.
     suffix_room = max(int(room * _SUFFIX_SHARE), room - len(before))
