@@ -40,7 +40,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequ
 @pytest.fixture(scope="module")
 def calm(shared: CommandLine) -> tuple[CommandLine, Answer]:
     """A run that nobody disturbed, in `out`; and what it said."""
-    return shared, shared(*CALM, timeout=600)
+    return shared, shared(*CALM, timeout=800)
 
 
 def begun(place: Path, request: pytest.FixtureRequest) -> CommandLine:

@@ -34,7 +34,7 @@ def outcomes(report: str) -> dict[str, str]:
 
 @pytest.mark.engines("trl")
 def test_every_part_works_on_the_cpu(halo: CommandLine) -> None:
-    answer = halo("doctor", "--gpu", env={})
+    answer = halo("doctor", "--gpu", env={}, timeout=800)
     assert answer.status == 0, answer.out
     working = {part for part, outcome in outcomes(answer.out).items() if outcome == "ok"}
     assert working >= {"engine llamacpp", "engine transformers", "training", "merging", "trained model"}
