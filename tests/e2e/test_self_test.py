@@ -62,11 +62,15 @@ def test_a_fault_that_begins_at_token_600_is_named(tmp_path: Path) -> None:
     assert check.found.startswith("right up to 490 tokens, but wrong after prompts of 900, 2100, 4200 tokens")
 
 
+# A process that ends 30 seconds after the server, however long that runs.
+OUTLIVING = '[ "$1" = --model ] && setsid sh -c "tail --pid=$$ -f /dev/null; sleep 30; :" >/dev/null 2>&1 &'
+
+
 @pytest.mark.parametrize(
     ("before", "options", "has_gpu", "failed"),
     [
         ("", "--rope-freq-base 2", False, "engine llama-server"),
-        ('[ "$1" = --model ] && setsid sleep 30 >/dev/null 2>&1 &', "", False, "memory handover"),
+        (OUTLIVING, "", False, "memory handover"),
         ("", "", True, "hardware metrics"),  # a GPU whose driver gives no readings
     ],
 )
