@@ -108,7 +108,8 @@ READY = {spec.language: spec.self_test for specs in TOOLCHAINS.values() for spec
 def test_a_command_finds_the_toolchains_that_verifiers_use(judges: Judges, language: Language, command: str) -> None:
     if shutil.which(command.split()[0]) is None:
         pytest.skip(f"not installed: {command.split()[0]}")
-    verdict = judged(judges, f'test "$({command})" = ready', READY[language], language=language)
+    limits = LimitOverrides(cpu_s=60)  # `go run` first compiles its standard library
+    verdict = judged(judges, f'test "$({command})" = ready', READY[language], language=language, limits=limits)
     assert (verdict.outcome, verdict.detail) == (Outcome.ACCEPTED, "")
 
 
