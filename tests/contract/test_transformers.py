@@ -173,8 +173,12 @@ def test_out_of_memory_halves_the_batch_and_changes_nothing(small_directory: Pat
     command = [sys.executable, "-c", OUT_OF_MEMORY, str(tmp_path)]
     environment = {**os.environ, "MALLOC_ARENA_MAX": "1"}
     done = subprocess.run(command, stdout=subprocess.PIPE, text=True, env=environment, timeout=280, check=True)
-    said, *lines = done.stdout.splitlines()
-    assert "memory ran out with 64 samples at once; continuing with 32" in said
+    # How often the batch is halved depends on what else the process has mapped, such as its threads' stacks.
+    said = [line for line in done.stdout.splitlines() if line.startswith("memory")]
+    halvings = [f"memory ran out with {size} samples at once; continuing with {size // 2}" for size in (64, 32, 16, 8)]
+    assert said
+    assert said == halvings[: len(said)]
+    lines = done.stdout.splitlines()[len(said) :]
     assert len(lines) == 140
     assert lines[:70] == lines[70:]  # short of memory, and free
 

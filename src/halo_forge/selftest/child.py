@@ -1,6 +1,7 @@
-"""Has one engine continue `PROMPTS` and `LONG_PROMPTS`, in a process of its own like a phase of RAFT.
+"""Has one engine continue some prompts, in a process of its own like a phase of RAFT.
 
-``python -m halo_forge.selftest.child MODEL ENGINE`` prints one line of JSON: `Generated`, or ``{"failed": reason}``.
+``python -m halo_forge.selftest.child MODEL ENGINE PROMPT...`` prints one line of JSON: `Generated`, or
+``{"failed": reason}``.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ import json
 import random
 import sys
 import threading
+from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import asdict, dataclass
 
@@ -30,7 +32,7 @@ LONG_PROMPTS = tuple("".join(random.Random(length).choices(LETTERS, k=length)) f
 
 @dataclass(frozen=True, slots=True)
 class Generated:
-    """What an engine wrote for each prompt, the long ones last. `pids` are the processes that it had started."""
+    """What an engine wrote for each prompt. `pids` are the processes that it had started."""
 
     engine: str
     version: str
@@ -39,10 +41,9 @@ class Generated:
     pids: list[int]
 
 
-def generate(model: str, engine: str) -> Generated:
+def generate(model: str, engine: str, prompts: Sequence[str]) -> Generated:
     """Open the engine as a run does, and decode greedily."""
     settings = SamplingSettings(temperature=0.0, max_tokens=ANSWER_TOKENS, prompt_style=PromptStyle.COMPLETION)
-    prompts = (*PROMPTS, *LONG_PROMPTS)
     request = EngineRequest(find_model(model, engine), settings, max(map(len, prompts)))
     problems = [
         Problem(str(at), text, Language.C, prompt_is_code=True, stop=("\n",)) for at, text in enumerate(prompts)
@@ -59,9 +60,9 @@ def generate(model: str, engine: str) -> Generated:
     return Generated(info.engine, info.engine_version, str(placement), [texts[one.id] for one in problems], pids)
 
 
-def main(model: str, engine: str) -> None:
+def main(model: str, engine: str, *prompts: str) -> None:
     try:
-        message = asdict(generate(model, engine))
+        message = asdict(generate(model, engine, prompts))
     except Exception as error:  # whatever a library or a driver raises belongs into the report
         kind = "" if isinstance(error, HaloForgeError) else f"{type(error).__name__}: "
         message = {"failed": kind + first_line(error)}

@@ -10,7 +10,7 @@ import shutil
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -106,8 +106,8 @@ class SelfTest:
 
     def _agreement(self, engine: str) -> str:
         """Check that each token is the first choice on the CPU, given the engine's own tokens before it."""
-        generated = self._generate(self.folder / ("tiny.gguf" if engine in GGUF_ENGINES else "tiny"), engine)
         prompts = (*PROMPTS, *LONG_PROMPTS)
+        generated = self._generate(self.folder / ("tiny.gguf" if engine in GGUF_ENGINES else "tiny"), engine, prompts)
         agreed = {
             len(prompt): self._agreeing(prompt, text) for prompt, text in zip(prompts, generated.texts, strict=True)
         }
@@ -129,11 +129,11 @@ class SelfTest:
             self._agreed[prompt, text] = sum(bool(gap <= _ROUNDING) for gap in gaps)
         return self._agreed[prompt, text]
 
-    def _generate(self, path: Path, engine: str) -> Generated:
+    def _generate(self, path: Path, engine: str, prompts: Sequence[str]) -> Generated:
         lines: list[str] = []
         with tempfile.TemporaryFile() as log:
             try:
-                arguments = ["halo_forge.selftest.child", str(path), engine]
+                arguments = ["halo_forge.selftest.child", str(path), engine, *prompts]
                 status = child.listen(arguments, self.cancel, lines.append, log.fileno())
             except ChildHung as hung:
                 raise _Failed(f"it {hung}") from hung
@@ -185,8 +185,8 @@ class SelfTest:
         return read_figures(paths.figures)
 
     def _has_learned(self, trained: Path) -> str:
-        generated = self._generate(trained, AUTO)
-        right = sum(text.startswith(_LESSON) for text in generated.texts[: len(PROMPTS)])
+        generated = self._generate(trained, AUTO, PROMPTS)
+        right = sum(text.startswith(_LESSON) for text in generated.texts)
         found = f"{right} of {len(PROMPTS)} answers as learned; engine {generated.engine} on {generated.device}"
         if right < len(PROMPTS):
             raise _Failed(found)
