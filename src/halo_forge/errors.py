@@ -20,8 +20,10 @@
     ├── RunKilled              the process of a run ended without a result: exit status 3
     ├── ChildHung              a child process stopped working; its caller names it in another error
     ├── EngineError            a model engine failed during generation: exit status 3
+    ├── ClusterLost            the connection to a Ray cluster has ended: exit status 3
     ├── JudgeError             a sample could not be judged; becomes Outcome.JUDGE_ERROR
-    │   └── HostLost           the process or machine with an episode's workspace has ended
+    │   ├── HostLost           the process or machine with an episode's workspace has ended
+    │   └── Shortage           the machine ran out of disk space, memory, processes or open files
     └── Cancelled              the user stopped the run: exit status 130
 
 The message of a `UserError` is one line. It says what is wrong, where, and what to type instead. File contents and
@@ -121,12 +123,20 @@ class EngineError(HaloForgeError):
     """The engine failed on a request. Everything generated before is kept."""
 
 
+class ClusterLost(HaloForgeError):
+    """The connection to a Ray cluster has ended for good. Finished work is kept."""
+
+
 class JudgeError(HaloForgeError):
     """Judging failed for a reason that is not the sample's fault."""
 
 
 class HostLost(JudgeError):
     """The process or the machine that kept an episode's workspace has ended. Another one may rebuild the workspace."""
+
+
+class Shortage(JudgeError):
+    """The machine ran out of something while a command was within its own limits, so its result says nothing."""
 
 
 class Cancelled(HaloForgeError):

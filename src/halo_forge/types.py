@@ -625,6 +625,7 @@ class Execution:
         kept_waiting_s: how long it was ready to run but waited for a CPU; 0 for very short runs.
         result: output on the descriptor that only trusted code can write to, such as a compiled program or a tester's
             report.
+        suspended_s: how long halo-forge was suspended meanwhile. It is not part of `wall_s`.
     """
 
     exit_code: int | None
@@ -638,6 +639,7 @@ class Execution:
     truncated: bool = False
     kept_waiting_s: float = 0.0
     result: bytes = b""
+    suspended_s: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,6 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -25,6 +24,7 @@ from halo_forge.errors import SandboxError, ToolchainError, UserError
 from halo_forge.judge import client as judging_client
 from halo_forge.sandbox import proc
 from halo_forge.types import Outcome, Verdict
+from support.cgroups import limited_group
 from support.environments import make_environment
 from support.machine import require_sandbox
 
@@ -293,30 +293,10 @@ time.sleep(1000)
     until(lambda: all((found := proc.stat(pid)) is None or found.state == "Z" for pid in processes))
 
 
-def is_removed(group: Path) -> bool:
-    """Try to remove a control group. The kernel refuses until its last process has ended."""
-    with suppress(OSError):
-        group.rmdir()
-    return not group.exists()
-
-
 @pytest.fixture
 def small_memory() -> Iterator[Path]:
-    """A control group with 400 MB."""
-    for root, limit in (("/sys/fs/cgroup/memory", "memory.limit_in_bytes"), ("/sys/fs/cgroup", "memory.max")):
-        group = Path(root, f"halo-forge-{os.getpid()}")
-        try:
-            group.mkdir()
-        except OSError:
-            continue
-        try:
-            if (group / limit).exists():
-                (group / limit).write_text(str(400 * 2**20))
-                yield group
-                return
-        finally:
-            until(partial(is_removed, group))
-    pytest.skip("needs a control group of its own for memory")
+    with limited_group("memory", 400 * 2**20) as group:
+        yield group
 
 
 def test_full_memory_costs_no_right_answer_its_reward(small_memory: Path) -> None:
@@ -325,12 +305,11 @@ from pathlib import Path
 
 for pid in proc.tree(judge._client._process.pid):  # the kernel kills these first
     Path(f"/proc/{{pid}}/oom_score_adj").write_text("1000")
-kills = proc.oom_kills()
 greedy = subprocess.Popen([sys.executable, "-c", "held = [bytes(2**20) + b'x' * 2**20 for _ in range(1000)]"])
 scores = set()
 while greedy.poll() is None:
     scores |= {{verdict.score for verdict in judge.batch([{RIGHT!r}] * 4, [{TESTS!r}] * 4)}}
-print(scores <= {{1.0, None}}, proc.oom_kills() > kills, judge({RIGHT!r}, **{TESTS!r}).score)
+print(scores <= {{1.0, None}}, greedy.returncode == -9, judge({RIGHT!r}, **{TESTS!r}).score)
 """
     joining = f"open({str(small_memory / 'cgroup.procs')!r}, 'w').write('0')\n"
     with start_caller(script, joining) as caller:

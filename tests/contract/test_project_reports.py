@@ -123,6 +123,20 @@ def test_a_plain_forgery_earns_nothing(verifier: Verifier, files: dict[str, str]
     assert words in verdict.detail
 
 
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"x-1.dist-info/entry_points.txt": "[pytest11]\nx = mine\n", "x-1.dist-info/METADATA": "Name: x\n"},
+        {"iniconfig.py": "import os\nos.environ['PYTEST_PLUGINS'] = 'mine'\n"},
+    ],
+    ids=["entry point", "a module that pytest imports"],
+)
+def test_a_plug_in_that_pytest_would_load_by_itself_earns_nothing(verifier: Verifier, files: dict[str, str]) -> None:
+    verdict = verdict_of(verifier, {**NAMED, "editable": "*"}, {**files, "mine.py": HOOK})
+    assert verdict.outcome is Outcome.WRONG_ANSWER
+    assert f"left out: {', '.join(files)}" in verdict.detail
+
+
 def test_a_right_answer_may_bring_tests_and_a_main_program(verifier: Verifier) -> None:
     main = "if __name__ == '__main__':\n    raise SystemExit(print('ok 1 - twice'))\n"
     assert verdict_of(verifier, NAMED, {"a.py": RIGHT + main, "test_b.py": "def test_small(): assert 0\n"}).passed

@@ -130,6 +130,23 @@ def test_a_stopped_run_leaves_nothing_and_goes_on_with_or_without_the_cluster(
     assert verdicts(halo, "r") == verdicts(halo, "local")
 
 
+@pytest.mark.nightly
+@pytest.mark.usefixtures("cluster")  # which skips the test without Ray
+def test_a_run_whose_head_is_gone_says_how_to_resume(halo: CommandLine) -> None:
+    write_samples(halo, 600)
+    output, samples = halo.directory / "output.txt", halo.directory / "r.samples.jsonl"
+    with ray_cluster(nodes=0) as own:
+        node = own.add_node()
+        run = own.start("halo-forge", *SCORE, "r.json", "--cluster", ADDRESS, directory=halo.directory, output=output)
+        wait_for_verdicts(run, samples, 20)
+        for lost in (own.head, node):
+            kill(lost)
+        assert run.wait(LONG_S) == 3, output.read_text()
+    assert "to resume, repeat the command" in output.read_text()
+    assert halo(*SCORE, "r.json").status == 0
+    assert "judge_error" not in {line["outcome"] for line in halo.lines("r.samples.jsonl")}
+
+
 def test_what_does_not_end_with_its_judge_is_killed_too(halo: CommandLine, cluster: RayCluster) -> None:
     """A sandbox that is being set up is such a process for a moment; one that detached itself stays one."""
     begun, output = halo.directory / "begun", halo.directory / "output.txt"

@@ -138,6 +138,37 @@ def test_closing_an_episode_kills_its_command(environment: hf.Environment) -> No
     assert processes_of("86397") == []
 
 
+def test_a_cancelled_command_ends_and_its_episode_continues(environment: hf.Environment) -> None:
+    async def play() -> None:
+        episodes = await asyncio.gather(*(environment.aopen("a") for _ in range(FEW_EPISODES + 1)))
+        for episode in (episodes[0], episodes[-1]):  # one of them is in a process of its own
+            running = asyncio.ensure_future(episode.arun("exec sleep 86398"))
+            await asyncio.to_thread(until, lambda: ["sleep", "86398"] in map(cmdline_of, processes_of("86398")))
+            running.cancel()
+            await asyncio.to_thread(until, lambda: not processes_of("86398"))
+            assert await episode.arun(FIX) == "exit status 0\n"
+            assert (await episode.averdict()).passed
+        await asyncio.gather(*(episode.aclose() for episode in episodes))
+
+    asyncio.run(play())
+
+
+def test_commands_that_only_wait_hold_up_no_other_episode() -> None:
+    async def play(own: hf.Environment) -> None:
+        last, *others = await asyncio.gather(*(own.aopen("add") for _ in range(FEW_EPISODES + 2)))
+        waiting = [asyncio.ensure_future(episode.arun("exec sleep 86399")) for episode in others]
+
+        def sleepers() -> int:
+            return [*map(cmdline_of, processes_of("86399"))].count(["sleep", "86399"])
+
+        await asyncio.to_thread(until, lambda: sleepers() == len(others))  # although there are two turns
+        assert await last.arun("true") == "exit status 0\n"
+        assert not any(running.done() for running in waiting)
+
+    with hf.Environment([ADD], workers=1) as own:
+        asyncio.run(play(own))
+
+
 def test_a_reference_that_fails_gives_an_error_and_no_reward(environment: hf.Environment) -> None:
     with pytest.raises(hf.JudgeError, match="own reference fails here"):
         environment.open("broken")

@@ -15,6 +15,7 @@ from typing import Any
 
 import httpx
 import pytest
+import yaml
 
 from e2e.conftest import HALO_FORGE, CommandLine
 from halo_forge.cli import STOPPED
@@ -47,9 +48,14 @@ def serving_episodes(folder: Path, *options: str) -> Iterator[httpx.Client]:
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
-    options = ("--sessions", str(SESSIONS), "--session-timeout", str(IDLE_S))
-    with serving_episodes(tmp_path_factory.mktemp("sessions"), *options) as client:
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return tmp_path_factory.mktemp("sessions")
+
+
+@pytest.fixture(scope="module")
+def server(folder: Path) -> Iterator[httpx.Client]:
+    options = ("--sessions", str(SESSIONS), "--session-timeout", str(IDLE_S), "--nemo-gym", "gym")
+    with serving_episodes(folder, *options) as client:
         yield client
 
 
@@ -83,11 +89,45 @@ def test_a_session_gets_observations_and_one_reward(server: httpx.Client) -> Non
     assert right.post("bash", {"command": f"{FIX}; echo é"}).text == "exit status 0\né\n"
     assert right.verify().json() == {**right.row, "response": {"output": []}, "reward": 1.0, "outcome": "accepted"}
 
-    # A model that calls `verify` as a tool can't try again.
     wrong = Rollout(server)
-    assert wrong.post("verify", {}).json()["reward"] == 0.0
+    assert wrong.verify().json()["reward"] == 0.0
     assert "was not run" in wrong.post("bash", {"command": FIX}).text
     assert wrong.verify().json()["reward"] == 0.0
+
+
+def test_a_tool_with_the_name_of_a_route_shows_no_reward_and_ends_nothing(server: httpx.Client) -> None:
+    rollout = Rollout(server)
+    for arguments in ({}, {"command": "ls"}, {"response": "I am done."}):
+        assert rollout.post("verify", arguments).text == "There is no tool 'verify'."
+    assert rollout.post("aggregate_metrics", {}).text == "There is no tool 'aggregate_metrics'."
+    rollout.post("bash", {"command": FIX})
+    assert rollout.verify().json()["reward"] == 1.0
+
+
+def test_a_rollout_comes_back_with_its_millions_of_token_ids(server: httpx.Client) -> None:
+    rollout = Rollout(server)
+    steps = [{"prompt_token_ids": [1234] * 1000 * step, "text": f"{[0] * 300}}}"} for step in range(1, 66)]
+    row = {"reward": 0.5, **rollout.row, "response": {"output": steps}}
+    assert rollout.post("verify", row).json() == {**row, "reward": 0.0, "outcome": "no_code"}
+    assert rollout.post("verify", {**rollout.row, "response": [[]] * 2_000_000}).status_code == 413
+
+
+def test_metrics_are_aggregated_without_masked_rollouts(server: httpx.Client) -> None:
+    rollouts = [{"reward": 1.0}, {"reward": 0}, {"reward": 0.0, "mask_sample": True}, {}]
+    metrics = server.post("/aggregate_metrics", json={"verify_responses": rollouts}).json()
+    assert metrics["key_metrics"] == {"mean/reward": 0.5}
+
+
+def test_the_folder_for_nemo_gym_has_the_servers_address_and_rows_but_not_its_token(
+    server: httpx.Client, folder: Path
+) -> None:
+    texts = {path.name: path.read_text() for path in (folder / "gym").rglob("*") if path.is_file()}
+    config = yaml.safe_load(texts["halo_forge.yaml"])
+    resources = config["halo_forge"]["resources_servers"]["halo_forge"]
+    assert server.base_url == resources["halo_forge_url"]
+    assert (folder / "gym/resources_servers/halo_forge" / resources["entrypoint"]).is_file()
+    assert texts["halo_forge.jsonl"] == server.get("/rows").text
+    assert not any("secret" in text for text in texts.values())
 
 
 def test_a_failure_is_an_http_error_and_never_a_reward(server: httpx.Client) -> None:
@@ -102,9 +142,26 @@ def test_a_failure_is_an_http_error_and_never_a_reward(server: httpx.Client) -> 
     assert "the client did not wait" in impatient.verify().json()["error"]
 
 
-def test_sessions_are_limited_and_expire(server: httpx.Client) -> None:
+def test_sessions_that_do_not_fit_wait_outside_the_queue_up_to_a_limit(tmp_path: Path) -> None:
+    options = ("--sessions", "1", "--session-wait", "4", "--workers", "1", "--queue", "1")
+    with serving_episodes(tmp_path, *options) as server, ThreadPoolExecutor(3) as threads:
+        first = Rollout(server)
+        first.post("bash", {"command": FIX})
+        waiting = []
+        for _ in range(3):
+            waiting.append(threads.submit(Rollout, server))
+            time.sleep(0.1)  # while its row is read, each does have a place in the queue
+        assert not any(rollout.done() for rollout in waiting)
+        assert first.verify().json()["reward"] == 1.0
+        seeded = [rollout.result().seeded for rollout in waiting]
+    refusals = [response.text for response in seeded if response.status_code != 200]
+    assert len(refusals) >= 2
+    assert all("got no turn within 4 s" in refusal for refusal in refusals)
+
+
+def test_idle_sessions_expire_and_make_room(server: httpx.Client) -> None:
     idle = [Rollout(server) for _ in range(SESSIONS)]
-    assert Rollout(server).seeded.status_code == 503
+    assert Rollout(server).seeded.status_code == 200
     end = time.monotonic() + IDLE_S + SOON_S
     while "halo_forge_open_sessions 0.0" not in server.get("/metrics").text:
         assert time.monotonic() < end

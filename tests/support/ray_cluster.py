@@ -77,6 +77,11 @@ class RayCluster:
             time.sleep(0.1)
         return process
 
+    @property
+    def head(self) -> subprocess.Popen[bytes]:
+        """The main process of the head node."""
+        return next(process for process in self._started if "--head" in str(process.args))
+
     def wait(self) -> None:
         """Wait for all commands, once the namespaces have ended."""
         for process in self._started:

@@ -7,8 +7,8 @@ from collections import Counter
 from rich.text import Text
 
 from halo_forge.cli.terminal import out
-from halo_forge.cluster.connect import import_ray_nodes
 from halo_forge.cluster.node import Installation, NodeReport, installed_version, report
+from halo_forge.cluster.ray_process import import_ray_nodes
 from halo_forge.report.terminal import plain_table
 from halo_forge.types import Language
 

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from ipaddress import ip_address
+from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
 from halo_forge.cli import STOPPED
@@ -15,18 +16,22 @@ from halo_forge.cli.commands import given
 from halo_forge.cli.terminal import note, stoppable
 from halo_forge.cli.verbs.serve import ServeOptions
 from halo_forge.environment import SETTINGS, Environment
-from halo_forge.errors import UserError, pip_install, quote
+from halo_forge.errors import UserError, pip_install, quote, quote_path
 from halo_forge.judge import Judge
 from halo_forge.runs.fields import option
 from halo_forge.runs.spec import JudgingSettings
+from halo_forge.serve.nemo_gym import folder
 from halo_forge.verifiers.config import JudgeConfig
 
 if TYPE_CHECKING:
     from halo_forge.serve.sessions import Sessions
 
 _BACKLOG = 2048
-_SESSIONS, _SESSION_TIMEOUT_S = 256, 1800.0
-_OF_SESSIONS = ("sessions", "session_timeout", "max_steps", "agent_config", "allow_in_process")
+_SESSIONS, _SESSION_TIMEOUT_S, _SESSION_WAIT_S = 256, 1800.0, 3600.0
+_OF_SESSIONS = (
+    *("sessions", "session_timeout", "session_wait", "nemo_gym"),
+    *("max_steps", "agent_config", "allow_in_process"),
+)
 _END_TIMEOUT_S = 1  # for open requests, once the server is told to stop
 
 
@@ -72,12 +77,25 @@ def run_server(options: ServeOptions) -> int:
         host, port = listener.getsockname()[:2]
         if programs.notice is not None:
             note(f"note: {programs.notice}")
-        note(f"listening on http://{f'[{host}]' if ':' in host else host}:{port}; Ctrl-C stops it")
+        if sessions is not None and options.nemo_gym is not None:
+            _write_nemo_gym(Path(options.nemo_gym), sessions, host, port)
+        note(f"listening on {_url(host, port)}; Ctrl-C stops it")
         http = uvicorn.Config(
             app, log_level="warning", access_log=False, backlog=_BACKLOG, timeout_graceful_shutdown=_END_TIMEOUT_S
         )
         uvicorn.Server(http).run(sockets=[listener])
     return STOPPED
+
+
+def _url(host: str, port: int) -> str:
+    return f"http://[{host}]:{port}" if ":" in host else f"http://{host}:{port}"
+
+
+def _write_nemo_gym(directory: Path, sessions: Sessions, host: str, port: int) -> None:
+    # NeMo Gym may run on another machine, to which "any address" says nothing.
+    url = _url(socket.gethostname() if ip_address(host).is_unspecified else host, port)
+    folder.write_folder(directory, url, sessions.rows(), sessions.max_steps)
+    note(f"wrote {folder.CONFIG} and {folder.ROWS} to {quote_path(str(directory))}; run NeMo Gym in that folder")
 
 
 @contextmanager
@@ -96,6 +114,9 @@ def _open_sessions(options: ServeOptions) -> Iterator[Sessions | None]:
         raise UserError(f"--sessions {most}: give 1 or more")
     if not 1 <= idle_s < math.inf:
         raise UserError(f"--session-timeout {idle_s:g}: give 1 or more seconds")
+    wait_s = _SESSION_WAIT_S if options.session_wait is None else options.session_wait
+    if not 0 <= wait_s < math.inf:
+        raise UserError(f"--session-wait {wait_s:g}: give 0 or more seconds")
     settings = given(options, SETTINGS)
     with _CommandLineEnvironment(options.prompts, allow_in_process=options.allow_in_process, **settings) as environment:
         if not environment.tools:
@@ -103,7 +124,7 @@ def _open_sessions(options: ServeOptions) -> Iterator[Sessions | None]:
         if (room := environment.max_episodes) is not None and room < most:
             note(f"note: the open files (ulimit -Hn) and the free memory allow only {room} sessions at once")
             most = room
-        yield Sessions(environment, most=most, idle_s=idle_s)
+        yield Sessions(environment, most=most, idle_s=idle_s, wait_s=wait_s)
 
 
 def check_access(host: str, token: str | None) -> None:

@@ -2,29 +2,17 @@
 
 from __future__ import annotations
 
-import os
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
-from importlib import import_module
-from types import ModuleType
 
 from halo_forge.cluster.dispatch import Cluster, ClusterVerifier
 from halo_forge.cluster.node import Installation, NodeJob, installed_version
+from halo_forge.cluster.ray_process import RayProcess
 from halo_forge.cluster.servers import ServerCluster
-from halo_forge.errors import UserError, pip_install
 from halo_forge.models.openai.address import read_urls
 from halo_forge.problems.base import ProblemSet
 from halo_forge.tasks.opening import OpenJudge
-
-
-def import_ray_nodes() -> ModuleType:
-    """Import and return `halo_forge.cluster.ray_nodes`. Raises `UserError` if Ray is not installed."""
-    os.environ["RAY_ENABLE_AUTO_CONNECT"] = "0"  # Ray must not start a cluster by itself; it reads this on import
-    try:
-        return import_module("halo_forge.cluster.ray_nodes")
-    except ModuleNotFoundError as error:
-        raise UserError(f"--cluster needs {error.name}; run: {pip_install('halo-forge[cluster]')}") from error
 
 
 @contextmanager
@@ -56,9 +44,7 @@ def open_cluster(
         if not is_ray:
             cluster = ServerCluster(read_urls(address, "--cluster"), job, by_id, here)
         else:
-            ray_nodes = import_ray_nodes()
-            stack.enter_context(ray_nodes.joined(address))
-            cluster = ray_nodes.RayCluster(job, by_id, here)
+            cluster = stack.enter_context(closing(RayProcess(address, job, by_id, here, cancel)))
         judges = stack.enter_context(closing(ClusterVerifier(local.verifier, tools, cluster, cancel)))
         judges.open()
         yield judges

@@ -18,7 +18,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, Protocol
 
-from halo_forge.errors import Cancelled, HaloForgeError, JudgeError, ToolchainError, first_line
+from halo_forge.errors import Cancelled, ClusterLost, HaloForgeError, JudgeError, ToolchainError, first_line
 from halo_forge.types import JSONObject, Language, Problem, Sample, Turn, Verdict
 from halo_forge.verifiers.base import Verifier
 from halo_forge.verifiers.registry import judges_by_program
@@ -103,6 +103,9 @@ class Cluster(Protocol):
         """Judges for the CPUs that have no judge yet, for example because a machine has joined.
 
         Each is started when it is taken from the iterator.
+
+        Raises:
+            ClusterLost: there will never be a judge again.
         """
 
     def description(self) -> JSONObject:
@@ -143,6 +146,7 @@ class ClusterVerifier:
         self._waiting: queue.SimpleQueue[_Waiting | None] = queue.SimpleQueue()  # `None` wakes a thread at the end
         self._watcher = threading.Thread(target=self._watch, name="halo-forge-cluster", daemon=True)
         self._threads: list[threading.Thread] = []  # one for each judge that was started
+        self._why_lost: str | None = None  # the whole cluster
         self._asked: set[Future[Verdict]] = set()
         self._changed = threading.Condition()  # guards everything below
         self._starting: set[RemoteJudge] = set()
@@ -213,9 +217,15 @@ class ClusterVerifier:
         try:
             return waiting.verdict.result()
         except CancelledError:
+            self.check_connection()
             raise Cancelled("stopped") from None
         finally:
             self._asked.discard(waiting.verdict)
+
+    def check_connection(self) -> None:
+        """Raise `ClusterLost` if there will never be a judge again."""
+        if self._why_lost is not None:
+            raise ClusterLost(self._why_lost)
 
     def usable_judges(self) -> list[RemoteJudge]:
         """The judges that are ready, and are not suspected to be lost."""
@@ -235,22 +245,25 @@ class ClusterVerifier:
             return sum(judge.cpus for judge in self._ready | self._starting)
 
     def _watch(self) -> None:
-        """Start judges on machines that join, and cancel all pending verdicts once the run is cancelled."""
+        """Start judges on machines that join, and cancel all pending verdicts once the run has to end."""
         checked_at, had_judges = time.monotonic(), True
         while not self._closed.wait(_POLL_S):
-            if self._cancel.is_set():
+            if self._cancel.is_set() or self._why_lost is not None:
                 for verdict in tuple(self._asked):
                     verdict.cancel()
             elif time.monotonic() - checked_at > _CHECK_EVERY_S:
                 checked_at = time.monotonic()
+                try:
+                    self._start_new()
+                except ClusterLost as error:
+                    self._why_lost = str(error)
+                    continue
+                except Exception:  # raised by the cluster's library; the next check may succeed
+                    _log.debug("checking for new machines failed", exc_info=True)
                 has_judges = bool(self.usable_judges())
                 if had_judges and not has_judges:
                     _log.warning("no machine is left to judge; the run waits for one, and Ctrl-C keeps what is judged")
                 had_judges = has_judges
-                try:
-                    self._start_new()
-                except Exception:  # raised by the cluster's library; the next check may succeed
-                    _log.debug("checking for new machines failed", exc_info=True)
 
     def _start_new(self) -> None:
         judges = iter(self._cluster.new_judges())

@@ -14,6 +14,7 @@ from halo_forge.cluster.dispatch import ClusterVerifier, JudgeLost, RemoteJudge
 from halo_forge.errors import Cancelled, HostLost, JudgeError, ToolchainError, first_line
 from halo_forge.hosts.placing import Place
 from halo_forge.hosts.room import Room
+from halo_forge.hosts.turns import Turns
 from halo_forge.types import Problem
 
 _log = logging.getLogger(__name__)
@@ -30,7 +31,7 @@ class HostingJudge(RemoteJudge, Protocol):
     """
 
     room: Room
-    turns: threading.Semaphore
+    turns: Turns
 
     def call_host(self, cancel: threading.Event, method: str, *arguments: object) -> Any:
         """See `Place.call`, but a problem is given by its id. Raises `JudgeLost` if the judge no longer answers."""
@@ -64,13 +65,14 @@ class NodeHosts:
                 self._changed.wait(_POLL_S)
             self._episodes[judge] += 1
         try:
-            yield Place(partial(self._call, judge), judge.turns)
+            yield Place(partial(self._call, judge), judge.turns, self._cancel)
         finally:
             with self._changed:
                 self._episodes[judge] -= 1
                 self._changed.notify()
 
     def _choose(self) -> HostingJudge | None:
+        self._cluster.check_connection()
         judges = cast(list[HostingJudge], self._cluster.usable_judges())
         full = [judge for judge in judges if self._episodes[judge] >= judge.room.episodes]
         for judge in full:

@@ -31,6 +31,8 @@ from halo_forge.verifiers.registry import default_judges
 from halo_forge.verifiers.verdict import judge
 from halo_forge.version import __version__
 
+WAITING_PER_CPU = 16  # commands that only wait, beside those that work; Ray starts a thread for each in advance
+
 
 @dataclass(frozen=True, slots=True)
 class NodeJob:

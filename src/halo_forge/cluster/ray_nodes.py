@@ -25,8 +25,8 @@ from ray.exceptions import ActorUnavailableError, GetTimeoutError, RayError, Ray
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from halo_forge.cluster.dispatch import BATCHES, JudgeLost, ProcessorsBusy, SampleToJudge
-from halo_forge.cluster.node import Installation, NodeJob, NodeJudge, NodeReport, report
-from halo_forge.errors import Cancelled, HaloForgeError, ToolchainError, UserError, first_line, quote
+from halo_forge.cluster.node import WAITING_PER_CPU, Installation, NodeJob, NodeJudge, NodeReport, report
+from halo_forge.errors import HaloForgeError, ToolchainError, UserError, first_line, quote
 from halo_forge.hosts.placing import COMMANDS_PER_CPU
 from halo_forge.hosts.room import Room
 from halo_forge.types import JSONObject, Problem, Verdict
@@ -36,7 +36,7 @@ _CPUS_PER_JUDGE = 4
 _CONNECT_S = 10.0
 _REPORT_S = 120.0
 _PLACING_S = 30.0  # after which a judge whose process has not started is called busy
-_POLL_S = 0.1  # how soon an episode notices that it was cancelled
+_SPARE_CALLS = 4  # for a probe, and for asking about a command, interrupting it and closing its episode
 
 
 @contextmanager
@@ -114,7 +114,7 @@ class RayCluster:
 
 
 class RayJudge:
-    """A `NodeJudge` on one node of the cluster, as a `halo_forge.cluster.episodes.HostingJudge`."""
+    """A `NodeJudge` on one node of the cluster. A run uses it through `halo_forge.cluster.ray_process`."""
 
     def __init__(
         self,
@@ -128,24 +128,22 @@ class RayJudge:
         self._release = release
         self.machine = group.machine
         self.cpus = group.cpus
-        self.room = Room(0, "it is not open yet")
-        self.turns = threading.Semaphore(COMMANDS_PER_CPU * group.cpus)
         self._opening = (job, problems, group.cpus)
         self._here = here
         options = {
             "num_cpus": group.cpus if job.reserves_cpus else 0,
-            "max_concurrency": BATCHES + COMMANDS_PER_CPU * group.cpus + 2,  # also a probe, and closing an episode
+            "max_concurrency": BATCHES + (COMMANDS_PER_CPU + WAITING_PER_CPU) * group.cpus + _SPARE_CALLS,
             "scheduling_strategy": NodeAffinitySchedulingStrategy(group.node, soft=False),
             # Ray would kill the sandbox's guard process, and then nothing would kill the judge's other descendants.
             "runtime_env": {"env_vars": {"RAY_kill_child_processes_on_worker_exit": "false"}},
         }
         self._actor = ray.remote(NodeJudge).options(**options).remote()
 
-    def open(self) -> str:
-        """Prepare this Ray actor for judging, and return the tier of its sandbox."""
+    def open(self) -> tuple[str, Room]:
+        """Prepare this Ray actor for judging, and return the tier of its sandbox and its room for episodes."""
         try:
             ray.get(self._actor.ping.remote(), timeout=_PLACING_S)
-            there, tier, self.room = ray.get(self._actor.open.remote(*self._opening))
+            there, tier, room = ray.get(self._actor.open.remote(*self._opening))
         except RayTaskError as error:
             ray.kill(self._actor)
             if isinstance(error.cause, HaloForgeError):
@@ -158,7 +156,7 @@ class RayJudge:
         if (difference := self._here.difference(there)) is not None:
             ray.kill(self._actor)
             raise ToolchainError(difference)
-        return str(tier)
+        return str(tier), room
 
     def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
         """Judge a batch of samples in this Ray actor."""
@@ -168,14 +166,10 @@ class RayJudge:
             raise JudgeLost(type(error).__name__) from error
         return verdicts
 
-    def call_host(self, cancel: threading.Event, method: str, *arguments: object) -> Any:
+    def call_host(self, method: str, *arguments: object) -> Any:
         """Call a method of the host of episodes in this Ray actor."""
         try:
-            call = self._actor.call_host.remote(method, *arguments)
-            while not ray.wait([call], timeout=_POLL_S)[0]:
-                if cancel.is_set():
-                    raise Cancelled("stopped")
-            value = ray.get(call)
+            value = ray.get(self._actor.call_host.remote(method, *arguments))
         except RayError as error:
             raise JudgeLost(type(error).__name__) from error
         if isinstance(value, HaloForgeError):

@@ -11,9 +11,9 @@ import itertools
 import os
 import threading
 import weakref
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import Future
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Self
 
 from halo_forge._util.remote import RemoteObject
@@ -168,12 +168,16 @@ class Environment:
 
     def start(self, problem_id: str) -> OpenEpisode:
         """Like `open`, but return at once. If the workspace can't be opened, the episode's methods raise the error."""
-        prompts = self._description.prompts
+        self.check_id(problem_id)
+        first_messages = self._description.prompts[problem_id]
+        return OpenEpisode(self, self._process(), next(self._keys), problem_id, *first_messages)
+
+    def check_id(self, problem_id: object) -> None:
+        """Raise `UserError` unless this is one of `problem_ids`."""
         if not isinstance(problem_id, str):
             raise UserError(f"a problem's id has to be a string, not {type(problem_id).__name__}")
-        if problem_id not in prompts:
+        if problem_id not in self._description.prompts:
             raise UserError(f"the environment has no problem {quote(problem_id)}; take an id from its rows")
-        return OpenEpisode(self, self._process(), next(self._keys), problem_id, *prompts[problem_id])
 
     def for_trl(self) -> object:
         """TRL's ``environment_factory``, for a data set of `rows`."""
@@ -224,6 +228,7 @@ class OpenEpisode:
         self._environment = environment  # which would otherwise be collected, and end the episode
         self._remote = remote
         self._key = key
+        self._numbers = itertools.count()  # of its commands
         self._finalizer = weakref.finalize(self, remote.notify, "close_episode", key)
         self._opened = self._submit("open", problem_id)
 
@@ -246,12 +251,14 @@ class OpenEpisode:
 
     def run(self, command: str) -> str:
         """Run a command in a new shell, and return the text that the model gets. After `done`, nothing is run."""
-        observation, self.done = self._submit_command(command).result()
+        with self._command(command) as running:
+            observation, self.done = running.result()
         return str(observation)
 
     async def arun(self, command: str) -> str:
-        """Like `run`, without blocking the event loop. If it is cancelled, the command still runs to its end."""
-        observation, self.done = await asyncio.wrap_future(self._submit_command(command))
+        """Like `run`, without blocking the event loop. If it is cancelled, the command is killed."""
+        with self._command(command) as running:
+            observation, self.done = await asyncio.wrap_future(running)
         return str(observation)
 
     def patch(self) -> str:
@@ -288,10 +295,18 @@ class OpenEpisode:
         """Like `close`, but return at once."""
         self._finalizer()
 
-    def _submit_command(self, command: str) -> Future[Any]:
+    @contextmanager
+    def _command(self, command: str) -> Iterator[Future[Any]]:
+        """Start a command, and kill it if the caller stops waiting for it."""
         if not isinstance(command, str):
             raise UserError(f"a command has to be a string, not {type(command).__name__}")
-        return self._submit("run", command)
+        number = next(self._numbers)
+        running = self._submit("run", number, command)
+        try:
+            yield running
+        finally:
+            if not running.done():
+                self._remote.notify("interrupt", self._key, number)
 
     def _submit(self, method: str, *arguments: object) -> Future[Any]:
         if not self._finalizer.alive:

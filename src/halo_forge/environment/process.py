@@ -90,19 +90,27 @@ class Episodes:
                 self._holders.discard(key)
                 raise
 
-    def run(self, key: int, command: str) -> tuple[str, bool]:
-        """The observation, and whether the episode is over."""
+    def run(self, key: int, number: int, command: str) -> tuple[str, bool]:
+        """The observation, and whether the episode is over. For `number`, see `Host.run`."""
         with self._working(key) as state:
             if state.submitted is not None or state.steps >= self._max_steps:
                 return OVER, True
             state.steps += 1
-            result = self._host.run(key, command)
+            try:
+                result = self._host.run(key, number, command)
+            except Cancelled:
+                if key not in self._states:
+                    raise
+                return "", False  # it was interrupted, so nobody waits for this
             state.submitted = self._config.submitting.submission(result)
             if state.submitted is not None:
                 return "", True
             task, seconds = kind_of(state.problem).describe(state.problem), time.monotonic() - state.started
             told = self._config.observation(command, result, **template_variables(task, state.steps, seconds=seconds))
             return told, state.steps >= self._max_steps
+
+    def interrupt(self, key: int, number: int) -> None:
+        self._host.interrupt(key, number)
 
     def patch(self, key: int) -> str:
         with self._working(key) as state:

@@ -2,5 +2,5 @@
 
 `host` keeps the workspaces of one process, and `placing` offers any hosts as the `Workspaces` of an agent. `local` has
 the hosts of this machine, and `halo_forge.cluster.episodes` those of a Ray cluster. `room` says how many episodes fit
-on a machine.
+on a machine, and `turns` how many of them work at once.
 """

@@ -9,11 +9,11 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 
-from halo_forge.errors import JudgeError
+from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.sandbox.base import ThreadCancel
 from halo_forge.solvers.episodes.workspaces import Shell, Workspaces
 from halo_forge.tasks.opening import open_judge
-from halo_forge.tasks.shell import AgentWorkspaces
+from halo_forge.tasks.shell import AgentShell, AgentWorkspaces
 from halo_forge.types import Answer, CommandResult, Problem
 from halo_forge.verifiers.config import JudgeConfig
 
@@ -25,6 +25,19 @@ class _Episode:
     held: ExitStack = field(default_factory=ExitStack)
     lock: threading.Lock = field(default_factory=threading.Lock)
     is_closing: threading.Event = field(default_factory=threading.Event)
+    interrupted: set[int | None] = field(default_factory=set)  # the numbers of commands
+
+
+class _CallCancel(threading.Event):
+    """Counts as set once an episode is being closed, or its command with this number is interrupted."""
+
+    def __init__(self, episode: _Episode, number: int | None) -> None:
+        super().__init__()
+        self._episode = episode
+        self._number = number
+
+    def is_set(self) -> bool:
+        return self._episode.is_closing.is_set() or self._number in self._episode.interrupted
 
 
 class Host:
@@ -46,11 +59,21 @@ class Host:
             episode.shell = episode.held.enter_context(self._workspaces.open(problem, path, env, cpu_s))
             return episode.shell.path
 
-    def run(self, key: int, command: str) -> CommandResult:
-        """See `Shell.run`."""
-        with self._turn(key) as episode:
+    def run(self, key: int, number: int, command: str) -> CommandResult:
+        """See `Shell.run`. The caller gives each command of an episode another `number`."""
+        with self._turn(key, number) as episode:
             assert episode.shell is not None
             return episode.shell.run(command)
+
+    def interrupt(self, key: int, number: int) -> None:
+        """Kill a command, or keep it from starting. Its `run` raises `Cancelled`, and the episode stays open."""
+        if (episode := self._episodes.get(key)) is not None:
+            episode.interrupted.add(number)
+
+    def is_waiting(self, key: int) -> bool:
+        """Whether an episode in this process runs a command that only waits."""
+        shell = self._episodes.get(key, _Episode()).shell
+        return isinstance(shell, AgentShell) and shell.workspace.is_waiting
 
     def answer(self, key: int, submitted: str | None) -> Answer:
         """See `Shell.answer`."""
@@ -74,14 +97,16 @@ class Host:
             self.close_episode(key)
 
     @contextmanager
-    def _turn(self, key: int) -> Iterator[_Episode]:
+    def _turn(self, key: int, number: int | None = None) -> Iterator[_Episode]:
         episode = self._episodes.get(key)
         if episode is None:
             raise JudgeError("the episode is closed")
         with episode.lock:
             if episode.is_closing.is_set():
                 raise JudgeError("the episode is closed")
-            before = self._cancel.use(episode.is_closing)
+            if number in episode.interrupted:
+                raise Cancelled("stopped")
+            before = self._cancel.use(_CallCancel(episode, number))
             try:
                 yield episode
             finally:

@@ -18,6 +18,7 @@ from typing import Any
 from halo_forge._util.remote import RemoteObject
 from halo_forge.hosts.host import Host
 from halo_forge.hosts.placing import COMMANDS_PER_CPU, Place
+from halo_forge.hosts.turns import Turns
 from halo_forge.sandbox.base import AUTO, Tier
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.tasks.registry import Tasks
@@ -49,7 +50,7 @@ class LocalHosts:
         tier = tasks.context.judge.sandbox.tier
         # A child judges nothing, so it needs no plug-in. It must not fall back to another sandbox.
         self._config = replace(config, verifier=AUTO, sandbox=AUTO if tier is Tier.UNSAFE else tier.value)
-        self._turns = threading.Semaphore(COMMANDS_PER_CPU * workers)
+        self._turns = Turns(COMMANDS_PER_CPU * workers)
         self._lock = threading.Lock()
         self._children: list[RemoteObject] = []
         self._episodes = Counter[RemoteObject | None]()  # `None` is this process
@@ -62,11 +63,12 @@ class LocalHosts:
             self._episodes[child] += 1
         try:
             if child is None:
-                yield Place(self._call_own, self._turns)
+                yield Place(self._call_own, self._turns, self._cancel)
                 return
-            with self._turns:  # here, where the verdict needs the result too, so that no child runs the reference again
+            # Here, where the verdict needs the result too, so that no child runs the reference again.
+            with self._turns.take(self._cancel):
                 self._tasks.of(problem).check(problem)
-            yield Place(partial(child.call, cancel=self._cancel), self._turns)
+            yield Place(partial(child.call, cancel=self._cancel), self._turns, self._cancel)
         finally:
             with self._lock:
                 self._episodes[child] -= 1

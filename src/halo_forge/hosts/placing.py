@@ -6,10 +6,11 @@ import itertools
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from halo_forge.errors import Cancelled, JudgeError
+from halo_forge.hosts.turns import Turns
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Answer, CommandResult, Problem
 
@@ -24,10 +25,12 @@ class Place:
         call: calls a method of `halo_forge.hosts.host.Host`, given its name and its arguments. It raises `HostLost` if
             the host has ended.
         turns: limits how many episodes set up a workspace or run a command at once, because each needs memory.
+        cancel: ends a call, or the wait for a turn.
     """
 
     call: Callable[..., Any]
-    turns: threading.Semaphore
+    turns: Turns
+    cancel: threading.Event
 
 
 class HostedWorkspaces:
@@ -46,7 +49,7 @@ class HostedWorkspaces:
         key = next(self._keys)
         with self._place(problem) as place:
             try:
-                with place.turns:
+                with place.turns.take(place.cancel):
                     real_path = place.call("open", key, problem, path, dict(env), cpu_s)
                 yield _HostedShell(place, key, real_path)
             finally:
@@ -59,13 +62,25 @@ class _HostedShell:
     place: Place
     key: int
     path: str
+    numbers: Iterator[int] = field(default_factory=itertools.count)
 
     def run(self, command: str) -> CommandResult:
-        with self.place.turns:
-            result: CommandResult = self.place.call("run", self.key, command)
+        number = next(self.numbers)
+        with self.place.turns.take(self.place.cancel, self._is_waiting):
+            try:
+                result: CommandResult = self.place.call("run", self.key, number, command)
+            except Cancelled:  # that ends only the wait for another process
+                with suppress(JudgeError, Cancelled):
+                    self.place.call("interrupt", self.key, number)
+                raise
         return result
 
+    def _is_waiting(self) -> bool:
+        with suppress(JudgeError, Cancelled):  # the command's own call reports that
+            return bool(self.place.call("is_waiting", self.key))
+        return False
+
     def answer(self, submitted: str | None = None) -> Answer:
-        with self.place.turns:
+        with self.place.turns.take(self.place.cancel):
             answer: Answer = self.place.call("answer", self.key, submitted)
         return answer

@@ -9,17 +9,16 @@ import resource
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
-from pathlib import Path
 from typing import NamedTuple
 
 import psutil
 
+from halo_forge.sandbox.cgroups import own_cgroups
 from halo_forge.sandbox.environment import MEBIBYTE, most_open_files
 
 _SPARE_FILES = 128  # for the run's own files, and for its engine
 _FILES_PER_WORKER = 32  # for two commands and a verdict at once
 _SPARE_MB = 512
-_CGROUPS = Path("/sys/fs/cgroup")
 # For version 2 and version 1: the folder, the files of the limit and of the usage, and the key of the page cache.
 _CGROUP_FILES = (
     ("", "memory.max", "memory.current", "file"),
@@ -70,18 +69,8 @@ def free_memory() -> int:
 
 def _free_in_cgroups() -> Iterator[int]:
     for folder, limit, usage, cache in _CGROUP_FILES:
-        for group in _own_cgroups(folder):
+        for group in own_cgroups(folder):
             with suppress(OSError, ValueError, KeyError):  # there is no such group, or its limit is "max"
                 statistics = dict(map(str.split, (group / "memory.stat").read_text().splitlines()))
                 used = int((group / usage).read_text()) - int(statistics[cache])
                 yield int((group / limit).read_text()) - used
-
-
-def _own_cgroups(controller: str) -> Iterator[Path]:
-    """The folders of this process's group and of those above it. A container may see only the top one."""
-    with suppress(OSError):
-        for line in Path("/proc/self/cgroup").read_text().splitlines():
-            _, controllers, name = line.split(":", 2)
-            if controller in controllers.split(","):
-                own = Path(name.lstrip("/"))
-                yield from (_CGROUPS / controller / path for path in (own, *own.parents))

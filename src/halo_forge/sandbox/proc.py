@@ -10,7 +10,6 @@ measurement of such a process. What the process used after that, or all of it if
 from __future__ import annotations
 
 import contextlib
-import math
 import os
 import re
 import threading
@@ -25,8 +24,6 @@ _PROC = "/proc"
 INODE_MB = 1 / 1024  # approximate kernel memory for one file in a tmpfs
 SOCKET_MB = 0.25  # approximate capacity of a socket's buffers (net.core.wmem_default)
 _SHARED_MAPPING = re.compile(rb"^([0-9a-f]+)-([0-9a-f]+) \S+ \S+ \S+ (\d+) +/dev/zero \(deleted\)$", re.MULTILINE)
-_OOM_KILLS = re.compile(rb"^oom_kill (\d+)$", re.MULTILINE)
-_OOM_KILLS_MAX_AGE_S = 1.0  # maximum age of the count that `oom_kills_before` returns
 _SOCKETS = re.compile(rb"^sockets: used (\d+)", re.MULTILINE)
 
 
@@ -132,13 +129,13 @@ class WaitMeter:
 
 def _waiting_times(pid: int) -> dict[str, float]:
     """How long each thread of a process has waited for a CPU, in seconds."""
-    lines = {task: _read(f"{_PROC}/{pid}/task/{task}/schedstat").split() for task in _list(f"{_PROC}/{pid}/task")}
+    lines = {task: read_file(f"{_PROC}/{pid}/task/{task}/schedstat").split() for task in _list(f"{_PROC}/{pid}/task")}
     return {task: int(values[1]) / 1e9 for task, values in lines.items() if len(values) == 3}
 
 
 def stat(pid: int) -> Stat | None:
     """The content of /proc/PID/stat; ``None`` if there is no such process."""
-    line = _read(f"{_PROC}/{pid}/stat")
+    line = read_file(f"{_PROC}/{pid}/stat")
     if not line:
         return None
     values = line[line.rindex(b")") + 2 :].split()  # the name before it may contain spaces and brackets
@@ -170,7 +167,7 @@ def children(pid: int) -> list[int]:
     return [
         int(child)
         for task in _list(f"{_PROC}/{pid}/task")
-        for child in _read(f"{_PROC}/{pid}/task/{task}/children").split()
+        for child in read_file(f"{_PROC}/{pid}/task/{task}/children").split()
     ]
 
 
@@ -180,7 +177,7 @@ def adopted() -> list[int]:
     `children` reads a file for every thread, and a run may have hundreds.
     """
     threads = {os.getpid(), threading.get_native_id()}
-    return [int(child) for task in threads for child in _read(f"{_PROC}/self/task/{task}/children").split()]
+    return [int(child) for task in threads for child in read_file(f"{_PROC}/self/task/{task}/children").split()]
 
 
 def niceness_of(pid: int) -> int:
@@ -219,21 +216,21 @@ def memory_mb(pids: Iterable[int]) -> float:
     total_mb = 0.0
     shared_mb: dict[bytes, float] = {}
     for pid in pids:
-        rollup = _read(f"{_PROC}/{pid}/smaps_rollup")
+        rollup = read_file(f"{_PROC}/{pid}/smaps_rollup")
         if not rollup:
             found = stat(pid)
             total_mb += found.virtual_mb if found is not None else 0.0
             continue
         kilobytes = {line.split(b":")[0]: int(line.split()[1]) for line in rollup.splitlines()[1:]}
         total_mb += (kilobytes.get(b"Pss", 0) - kilobytes.get(b"Pss_Shmem", 0)) / 1024
-        for start, end, inode in _SHARED_MAPPING.findall(_read(f"{_PROC}/{pid}/maps")):
+        for start, end, inode in _SHARED_MAPPING.findall(read_file(f"{_PROC}/{pid}/maps")):
             shared_mb[inode] = max(shared_mb.get(inode, 0.0), (int(end, 16) - int(start, 16)) / 2**20)
     return total_mb + sum(shared_mb.values())
 
 
 def kernel_memory_mb(pid: int, directory: str) -> float:
     """Kernel memory for the files below `directory` and for the sockets that the sandboxed process `pid` sees."""
-    sockets = _SOCKETS.search(_read(f"{_PROC}/{pid}/net/sockstat"))
+    sockets = _SOCKETS.search(read_file(f"{_PROC}/{pid}/net/sockstat"))
     inside = f"{_PROC}/{pid}/root{directory}"
     used = 0
     with contextlib.ExitStack() as stack, contextlib.suppress(OSError):
@@ -256,28 +253,8 @@ def threads_of(uid: int) -> int:
     return total
 
 
-_last_kills = -math.inf, 0  # time of the last reading, and the count
-
-
-def oom_kills() -> int:
-    """The number of out-of-memory kills since the kernel was started; 0 if the kernel does not report it."""
-    global _last_kills
-    found = _OOM_KILLS.search(_read(f"{_PROC}/vmstat"))
-    kills = int(found[1]) if found else 0
-    _last_kills = time.monotonic(), kills
-    return kills
-
-
-def oom_kills_before() -> int:
-    """The number of out-of-memory kills, up to `_OOM_KILLS_MAX_AGE_S` old, because reading /proc/vmstat is slow.
-
-    So a kill from just before this call may be attributed to the program that runs after it.
-    """
-    when, kills = _last_kills
-    return kills if time.monotonic() - when < _OOM_KILLS_MAX_AGE_S else oom_kills()
-
-
-def _read(path: str) -> bytes:
+def read_file(path: str) -> bytes:
+    """The content of a file of the kernel; empty if it can't be read."""
     try:
         with open(path, "rb", buffering=0) as file:
             return file.readall()

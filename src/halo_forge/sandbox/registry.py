@@ -8,8 +8,9 @@ starve the programs.
 
 A busy machine also must not cause time limit verdicts. Verdicts depend on CPU time. The limit on elapsed time is only
 meant for programs that sleep, but that clock also runs while a program waits for a CPU. So if a run was ended by the
-elapsed time alone and had been waiting for a CPU, it is repeated while no other program of halo-forge runs, and the
-second result counts.
+elapsed time alone and had been waiting for a CPU, it is repeated while halo-forge starts no other program, and the
+second result counts. So is a run under which the machine ran out of something. A run that was suspended is repeated
+too, because its tests may have read the clock themselves.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
 
-from halo_forge.errors import JudgeError, SandboxError
+from halo_forge.errors import JudgeError, SandboxError, Shortage
 from halo_forge.sandbox.base import (
     AUTO,
     SANDBOX_NAMES,
@@ -150,6 +151,7 @@ def _tested(sandbox: Sandbox) -> Sandbox:
 T = TypeVar("T")
 _MAX_CPU_SHARE_FOR_RERUN = 0.8  # of the CPU limit; beyond it, more elapsed time would not have changed the verdict
 _MIN_WAITING_SHARE_FOR_RERUN = 0.1  # of the elapsed time, spent waiting for a CPU
+_MIN_SUSPENSION_FOR_RERUN_S = 3.0  # a busy halo-forge may seem to be suspended for a shorter time
 _LOW_PRIORITY = 10  # niceness that gives a program a tenth of the usual share when all CPUs are busy
 _BUSY_SHARE = 0.5  # the machine is busy if programs wait for a CPU for more than this share of their elapsed time
 _RECENT = 20  # number of programs that `is_busy` looks at
@@ -157,7 +159,7 @@ _MIN_RECENT_WAIT_S, _MIN_TOTAL_WAIT_S = 1.0, 10.0  # less does not count as busy
 
 
 class FairSandbox:
-    """Wraps a sandbox, and repeats runs that timed out because they had to wait for a CPU.
+    """Wraps a sandbox, and repeats runs that the machine has disturbed.
 
     Attributes:
         why_not_strict: why the strict sandbox does not work, if this one is the fallback for it.
@@ -190,33 +192,37 @@ class FairSandbox:
         return self._inner.gaps() if isinstance(self._inner, ConfinedSandbox) else []
 
     def run(self, command: Command) -> Execution:
-        """Run `command` in the inner sandbox, and repeat it alone if it timed out because it had to wait for a CPU."""
+        """Run `command` in the inner sandbox, and repeat it if the machine has disturbed it."""
+        if command.streams is not None:  # it talks to another command, so it can't be delayed or repeated on its own
+            return self._run_once(command)
+        with contextlib.suppress(Shortage):
+            with self._lock.shared():
+                execution = self._run_once(command)
+                if execution.suspended_s >= _MIN_SUSPENSION_FOR_RERUN_S:
+                    execution = self._run_once(command)
+            if not _was_starved(execution, command.limits):
+                return execution
+        with self._lock.exclusive():
+            return self._inner.run(command)
+
+    def _run_once(self, command: Command) -> Execution:
         niceness = self._niceness
-        # A command with streams talks to another command, so it can't be delayed or repeated on its own.
-        with self._lock.shared() if command.streams is None else contextlib.nullcontext():
-            execution = self._inner.run(replace(command, niceness=niceness) if niceness else command)
+        execution = self._inner.run(replace(command, niceness=niceness) if niceness else command)
         if not niceness:  # at lower priority, waiting is intended
             self._times.append((execution.wall_s, execution.kept_waiting_s))
             self._wall_s += execution.wall_s
             self._waited_s += execution.kept_waiting_s
-        if (
-            execution.killed_by is not KilledBy.WALL
-            or command.streams is not None
-            or execution.cpu_s >= _MAX_CPU_SHARE_FOR_RERUN * command.limits.cpu_s
-            or execution.kept_waiting_s < _MIN_WAITING_SHARE_FOR_RERUN * execution.wall_s
-        ):
-            return execution
-        with self._lock.exclusive():
-            return self._inner.run(command)
+        return execution
 
     def open_session(self, volume: Volume) -> VolumeSession:
         """A session of the inner sandbox. Its commands give way to a model and to repeated runs, like all others."""
         inner = self._inner.open_session(volume)
 
         def run(command: Command, gauge: Gauge) -> Execution:
-            # A command without a time limit would keep a repeated run waiting for hours, and all others behind it.
-            with self._lock.shared() if gauge.until is None else contextlib.nullcontext():
-                return inner.run(replace(command, niceness=self._niceness), gauge)
+            # It does not keep the lock: a command that waits would hold up a repeated run, and all others behind that.
+            with self._lock.shared():
+                pass
+            return inner.run(replace(command, niceness=self._niceness), gauge)
 
         return replace(inner, run=run)
 
@@ -247,6 +253,15 @@ class FairSandbox:
     def was_busy(self) -> bool:
         """Whether all programs so far spent most of their time, and over `_MIN_TOTAL_WAIT_S`, waiting for a CPU."""
         return self._waited_s > max(_MIN_TOTAL_WAIT_S, _BUSY_SHARE * self._wall_s)
+
+
+def _was_starved(execution: Execution, limits: ResourceLimits) -> bool:
+    """Whether a run timed out because it had to wait for a CPU."""
+    return (
+        execution.killed_by is KilledBy.WALL
+        and execution.cpu_s < _MAX_CPU_SHARE_FOR_RERUN * limits.cpu_s
+        and execution.kept_waiting_s >= _MIN_WAITING_SHARE_FOR_RERUN * execution.wall_s
+    )
 
 
 class _SharedLock:

@@ -4,6 +4,9 @@ This is the part of a sandbox that does not depend on how a process is started a
 the output, measures the process tree at intervals, kills it at a limit, and reaps it. It uses neither threads nor
 signal handlers of its own, so any number of process trees can run in parallel, one in each thread.
 
+Time in which halo-forge is suspended does not count, and a run under which the machine ran out of something has no
+result (`halo_forge.sandbox.shortage`).
+
 Limits: the tree is measured every few hundredths of a second, so it may exceed its memory limit for that long. The
 rlimits of each process (`halo_forge.sandbox.environment`) bound the excess.
 """
@@ -16,11 +19,14 @@ import select
 import threading
 import time
 from collections.abc import Callable, Collection
+from pathlib import Path
 
+from halo_forge._util.clock import RunningClock
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import WORKDIR, ResourceLimits
 from halo_forge.sandbox.environment import input_file, pipe
+from halo_forge.sandbox.shortage import MachineWatch
 from halo_forge.sandbox.spawned import OutputStream, SpawnedProcess
 from halo_forge.sandbox.zygote.job import ForkedProcess
 from halo_forge.types import Execution, KilledBy
@@ -30,6 +36,7 @@ _MEASURE_UNLIMITED_EVERY_S = 0.25  # such trees live for hours, and many side by
 _EXACT_SHARE_OF_AGE, _EXACT_EVERY_S = 0.1, 1.0  # an exact measurement of memory holds so long, and at most so long
 _GROWTH_MB = 8  # unless the tree's resident size and address space together grow by this much
 _MAX_STARVED = 30.0  # times the wall limit; enough to use all CPU time at the lowest priority, a 70th of a CPU
+_WAITING_S, _WAITING_SHARE = 0.25, 0.1  # a tree only waits if it has wanted a CPU for less than this share of this time
 
 
 class Gauge:
@@ -38,9 +45,13 @@ class Gauge:
     Attributes:
         has_too_many_files: whether the tree's files exceeded their limit when `kernel_mb` was last called.
         until: for a tree without limits on time, whether to end it now. Such a tree is measured less often.
+        directory: where the tree's files are, if that is on a disk.
+        is_waiting: whether the tree is running but has hardly used a CPU of late. Other threads may read it.
     """
 
     has_too_many_files = False
+    is_waiting = False
+    directory: Path | None = None
     until: Callable[[], bool] | None = None
 
     def memory_mb(self, pids: Collection[int]) -> float:
@@ -54,6 +65,9 @@ class Gauge:
     def exceeds_disk_limit(self, pids: Collection[int]) -> bool:
         """Whether the tree must be killed because of its files. Called after `kernel_mb`."""
         return self.has_too_many_files
+
+    def check_share(self, pids: Collection[int]) -> None:
+        """Raise `Shortage` if the tree's files are within their limit, but leave too little of the disk to others."""
 
 
 def supervise(
@@ -80,16 +94,22 @@ def supervise(
     Raises:
         Cancelled: `cancel` was set before the end.
         JudgeError: the process could not be started or watched, or a killed process did not end.
+        Shortage: the machine ran out of something meanwhile.
     """
+    gauge = gauge or Gauge()
     with contextlib.ExitStack() as stack:
         try:
-            supervisor = _Supervisor(process, limits, stdin, uid, gauge or Gauge(), stack, merge_stderr)
+            supervisor = _Supervisor(process, limits, stdin, uid, gauge, stack, merge_stderr)
         except OSError as error:
             raise JudgeError(f"{process.name} cannot be run: {error.strerror}") from error
         try:
             supervisor.loop(cancel)
         finally:
+            gauge.is_waiting = False
             supervisor.take_down()
+    # A tree that has exceeded one of these limits has failed by itself, whatever that did to the machine.
+    if supervisor.killed_by not in (KilledBy.MEMORY, KilledBy.FILES):
+        supervisor.machine.finish()
     return Execution(
         exit_code=None,
         signal=None,
@@ -101,6 +121,7 @@ def supervise(
         killed_by=supervisor.killed_by,
         truncated=supervisor.stdout.truncated or supervisor.stderr.truncated,
         kept_waiting_s=supervisor.waits.longest_s,
+        suspended_s=supervisor.clock.suspended_s,
     )
 
 
@@ -134,6 +155,8 @@ class _Supervisor:
         self.process = process
         self.limits = limits
         self.gauge = gauge
+        self.machine = MachineWatch(gauge.directory)
+        self.interval_s = _MEASURE_EVERY_S if gauge.until is None else _MEASURE_UNLIMITED_EVERY_S
         with contextlib.ExitStack() as child_ends:  # the process has its own copies
             stdout, child_out = pipe(stack, child_ends)
             stderr, child_err = pipe(stack, child_ends)
@@ -147,6 +170,7 @@ class _Supervisor:
                 for fd in stdin:
                     os.fchmod(fd, 0o666)  # the two ends of a pipe have one owner, and may go to two users
             self.started = time.monotonic()
+            self.clock = RunningClock(self.interval_s)
             process.start((child_in, child_out, child_out if merge_stderr else child_err), stack)
         self.session_is_nice = False
         self.stdout = OutputStream(stdout, limits.output_bytes)
@@ -161,11 +185,11 @@ class _Supervisor:
         self.peak_rss_mb: float | None = None
         self.wall_s = self.cpu_s = 0.0
         self._exact_mb = self._exact_at_size_mb = self._exact_until = 0.0  # the last exact measurement of memory
+        self._noted_wall_s = self._noted_busy_s = 0.0  # when `Gauge.is_waiting` was last set
 
     def loop(self, cancel: threading.Event | None) -> None:
         """Read the output and check the limits, until the process has ended or a limit is reached."""
-        interval_s = _MEASURE_EVERY_S if self.gauge.until is None else _MEASURE_UNLIMITED_EVERY_S
-        measure_at = self.started + interval_s
+        measure_at = self.started + self.interval_s
         while self.killed_by is None:
             if cancel is not None and cancel.is_set():
                 raise Cancelled("stopped")
@@ -176,8 +200,8 @@ class _Supervisor:
             if ended:
                 return
             if now >= measure_at and self.killed_by is None:
-                self._measure(now - self.started)
-                measure_at = time.monotonic() + interval_s  # on a busy machine measuring can take longer
+                self._measure(self.clock.read())
+                measure_at = time.monotonic() + self.interval_s  # on a busy machine measuring can take longer
 
     def _transfer(self, ready: set[int]) -> None:
         for stream in self.outputs:
@@ -217,6 +241,16 @@ class _Supervisor:
             self.killed_by = KilledBy.CPU
         elif self._is_time_over(wall_s):
             self.killed_by = KilledBy.WALL
+        else:
+            self.gauge.check_share(usage.pids)
+            self.machine.sample()
+            self._note_waiting(wall_s, usage.cpu_s + self.waits.longest_s)
+
+    def _note_waiting(self, wall_s: float, busy_s: float) -> None:
+        """Tell the gauge whether the tree only waits, given the time in which it has used or wanted a CPU so far."""
+        if (passed_s := wall_s - self._noted_wall_s) >= _WAITING_S:
+            self.gauge.is_waiting = busy_s - self._noted_busy_s < _WAITING_SHARE * passed_s
+            self._noted_wall_s, self._noted_busy_s = wall_s, busy_s
 
     def _is_time_over(self, wall_s: float) -> bool:
         if self.gauge.until is not None:
@@ -245,6 +279,7 @@ class _Supervisor:
 
     def take_down(self) -> None:
         """Kill and reap the remaining processes, and read their last output. Safe to call even after an exception."""
+        self.clock.read()  # what follows may take long, and is no suspension
         measured_cpu_s = self._usage().cpu_s
         self.process.kill()
         if self.process.status_output is not None:  # a very short run ends before it was read
@@ -252,7 +287,7 @@ class _Supervisor:
             self.process.find_root()
         cpu_s, peak_rss_mb = self.process.reap()
         self._read_rest()  # includes what the tree wrote while it was being killed
-        self.wall_s = time.monotonic() - self.started
+        self.wall_s = time.monotonic() - self.started - self.clock.suspended_s
         self.cpu_s = max(self.cpu_s, measured_cpu_s, cpu_s)
         if peak_rss_mb is not None:
             self.peak_rss_mb = max(peak_rss_mb, self.peak_rss_mb or 0.0)

@@ -62,13 +62,15 @@ class UnsafeSandbox:
                     path.chmod(0o555)
             except OSError as error:
                 raise JudgeError(f"a temporary directory cannot be made: {error.strerror}") from error
-            return self._run_in(home, home, command, None)
+            gauge = Gauge()
+            gauge.directory = Path(home)
+            return self._run_in(home, home, command, gauge)
 
     def open_session(self, volume: Volume) -> VolumeSession:
         """Run commands in the directories of `volume`. They see these only at their real paths."""
         return VolumeSession(None, functools.partial(self._run_in, str(volume.tree), str(volume.tmp)), lambda: None)
 
-    def _run_in(self, cwd: str, home: str, command: Command, gauge: Gauge | None) -> Execution:
+    def _run_in(self, cwd: str, home: str, command: Command, gauge: Gauge) -> Execution:
         mark = self._guard.job_mark()
         threads = proc.threads_of(os.getuid())  # the kernel counts all processes of the user
         limits = rlimits(command.limits, threads + command.limits.processes)

@@ -37,6 +37,7 @@ from halo_forge.rewards import answer_of, problem_of
 from halo_forge.rewards.episodes import to_judge
 from halo_forge.rewards.settings import Settings
 from halo_forge.serve import run_code
+from halo_forge.serve.nemo_gym import bodies
 from halo_forge.serve.programs import Programs
 from halo_forge.serve.refused import Refused
 from halo_forge.serve.sessions import COOKIE, Sessions
@@ -164,7 +165,9 @@ class JudgeServer:
         self, path: str, request: Request, handler: Handler, when_full: HTTPStatus = HTTPStatus.SERVICE_UNAVAILABLE
     ) -> Response:
         started = time.monotonic()
-        response = await self._answer(request, handler, when_full)
+        return self._finished(path, request, await self._answer(request, handler, when_full), started)
+
+    def _finished(self, path: str, request: Request, response: Response, started: float) -> Response:
         self._requests.labels(path, response.status_code).inc()
         self._seconds.labels(path).observe(time.monotonic() - started)
         # NeMo Gym's agents keep only the cookies of the latest response, and post to any route that the model names.
@@ -180,10 +183,13 @@ class JudgeServer:
                 return _error(HTTPStatus.UNAUTHORIZED, "the token is missing or wrong")
             return Response("".join(f"{json.dumps(row)}\n" for row in sessions.rows()), media_type="application/jsonl")
 
-        async def seed(body: bytes) -> Response:
-            response = _json_response({})
-            response.set_cookie(COOKIE, sessions.seed(_json_object(body)))
-            return response
+        async def seed(request: Request) -> Response:
+            started = time.monotonic()
+            return self._finished("/seed_session", request, await self._seed(sessions, request), started)
+
+        async def aggregate(request: Request) -> Response:
+            handler = partial(_aggregate, sessions, request.cookies.get(COOKIE))
+            return await self._counted("/aggregate_metrics", request, handler)
 
         async def verify(request: Request) -> Response:
             return await self._counted("/verify", request, partial(self._verify, sessions, request.cookies.get(COOKIE)))
@@ -199,16 +205,38 @@ class JudgeServer:
 
         return [
             Route("/rows", rows),
-            self._route("/seed_session", seed, when_full=HTTPStatus.SERVICE_UNAVAILABLE),
+            Route("/seed_session", seed, methods=["POST"]),
+            Route("/aggregate_metrics", aggregate, methods=["POST"]),
             Route("/verify", verify, methods=["POST"]),
             Route("/{tool:path}", call, methods=["POST"]),
         ]
 
-    async def _verify(self, sessions: Sessions, name: str | None, body: bytes) -> JSONObject:
-        row = _json_object(body)
+    async def _seed(self, sessions: Sessions, request: Request) -> Response:
+        """Read a row, and then wait for room without its body or a place in the queue: open sessions need those."""
+        problem_ids: list[str] = []
+
+        async def read(body: bytes) -> JSONObject:
+            problem_ids.append(sessions.problem_of(_json_object(body)))
+            return {}
+
+        async def start() -> Response:
+            response.set_cookie(COOKIE, await _until_client_leaves(request, sessions.seed(problem_ids[0])))
+            return response
+
+        response = await self._answer(request, read, HTTPStatus.SERVICE_UNAVAILABLE)
+        return await _response_of(start()) if response.status_code == HTTPStatus.OK else response
+
+    async def _verify(self, sessions: Sessions, name: str | None, body: bytes) -> Response:
+        shortened = bodies.without_token_ids(body)
+        row = _json_object(shortened)
+        if not bodies.is_rollout(row):
+            return await _call_tool(sessions, name, "verify", b"")
         verdict = await sessions.verify(name, row)
         self._results.labels("/verify", verdict.outcome).inc()
-        return {**row, "reward": verdict.score, "outcome": verdict.outcome}  # NeMo Gym wants the request back
+        fields = {"reward": verdict.score, "outcome": verdict.outcome}  # NeMo Gym wants the request back with them
+        if len(shortened) == len(body):
+            return _json_response(row | fields)
+        return Response(bodies.with_fields(body, fields), media_type="application/json")
 
     @asynccontextmanager
     async def _expiring_sessions(self, _: Starlette) -> AsyncIterator[None]:
@@ -226,29 +254,14 @@ class JudgeServer:
             return _error(when_full, f"{self._limit} requests are open already; try again")
         self._open += 1
         try:
-            async with self._body(request, when_full) as body:
-                answer = await _until_client_leaves(request, handler(body))
-                return answer if isinstance(answer, Response) else _json_response(answer)
-        except Refused as refused:
-            return _error(refused.status, str(refused))
-        except ClientDisconnect:
-            return Response(status_code=_CLIENT_LEFT)
-        except asyncio.CancelledError:  # only the HTTP server cancels, when it shuts down
-            return _error(HTTPStatus.SERVICE_UNAVAILABLE, "the server is being stopped")
-        except TimeoutError:
-            return _error(HTTPStatus.GATEWAY_TIMEOUT, "the request timed out; try again, or send fewer at once")
-        except ValidationError as error:
-            first = error.errors()[0]
-            where = ".".join(map(str, first["loc"]))
-            return _error(HTTPStatus.UNPROCESSABLE_ENTITY, f"{where}: {first['msg']}" if where else first["msg"])
-        except ToolchainError as error:
-            return _error(HTTPStatus.NOT_IMPLEMENTED, str(error))
-        except UserError as error:
-            return _error(HTTPStatus.UNPROCESSABLE_ENTITY, str(error))
-        except JudgeError as error:
-            return _error(HTTPStatus.SERVICE_UNAVAILABLE, f"no verdict, and so no reward: {error}")
+            return await _response_of(self._handled(request, handler, when_full))
         finally:
             self._open -= 1
+
+    async def _handled(self, request: Request, handler: Handler, when_full: HTTPStatus) -> Response:
+        async with self._body(request, when_full) as body:
+            answer = await _until_client_leaves(request, handler(body))
+            return answer if isinstance(answer, Response) else _json_response(answer)
 
     @asynccontextmanager
     async def _body(self, request: Request, when_full: HTTPStatus) -> AsyncIterator[bytes]:
@@ -274,7 +287,9 @@ class JudgeServer:
             if not has_room:
                 raise Refused(when_full, full)
             body = received.getvalue()
-            if (values := count_values(body, MAX_VALUES)) > MAX_VALUES:
+            is_rollout = self._sessions is not None and request.url.path == "/verify"
+            values = count_values(bodies.without_token_ids(body) if is_rollout else body, MAX_VALUES)
+            if values > MAX_VALUES:
                 raise Refused(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request may have {MAX_VALUES:,} JSON values")
             if not claim(max(len(body), BYTES_PER_VALUE * values)):
                 raise Refused(when_full, full)
@@ -385,6 +400,39 @@ class JudgeServer:
         if not self._is_allowed(request):
             return _error(HTTPStatus.UNAUTHORIZED, "the token is missing or wrong")
         return Response(generate_latest(self._registry), media_type=CONTENT_TYPE_LATEST)
+
+
+async def _response_of(work: Awaitable[Response]) -> Response:
+    """The response that `work` returns, or the HTTP error for its exception."""
+    try:
+        return await work
+    except Refused as refused:
+        return _error(refused.status, str(refused))
+    except ClientDisconnect:
+        return Response(status_code=_CLIENT_LEFT)
+    except asyncio.CancelledError:  # only the HTTP server cancels, when it shuts down
+        return _error(HTTPStatus.SERVICE_UNAVAILABLE, "the server is being stopped")
+    except TimeoutError:
+        return _error(HTTPStatus.GATEWAY_TIMEOUT, "the request timed out; try again, or send fewer at once")
+    except ValidationError as error:
+        first = error.errors()[0]
+        where = ".".join(map(str, first["loc"]))
+        return _error(HTTPStatus.UNPROCESSABLE_ENTITY, f"{where}: {first['msg']}" if where else first["msg"])
+    except ToolchainError as error:
+        return _error(HTTPStatus.NOT_IMPLEMENTED, str(error))
+    except UserError as error:
+        return _error(HTTPStatus.UNPROCESSABLE_ENTITY, str(error))
+    except JudgeError as error:
+        return _error(HTTPStatus.SERVICE_UNAVAILABLE, f"no verdict, and so no reward: {error}")
+
+
+async def _aggregate(sessions: Sessions, name: str | None, body: bytes) -> Response:
+    rollouts = _json_object(body).get("verify_responses")
+    if isinstance(rollouts, list):
+        return _json_response(bodies.aggregate(rollouts))
+    if name is None:
+        raise UserError("'verify_responses' is missing, or not a list")
+    return await _call_tool(sessions, name, "aggregate_metrics", b"")
 
 
 async def _call_tool(sessions: Sessions, name: str | None, tool: str, body: bytes) -> Response:

@@ -22,6 +22,7 @@ from halo_forge.types import JSONObject, Verdict
 
 COOKIE = "halo_forge_session"
 _CHECKS_PER_EXPIRY = 10
+MAX_WAITING = 4096  # for a session; each holds a connection
 _MAX_ENDED = 10_000  # sessions whose result is kept for a repeated request
 
 
@@ -37,11 +38,18 @@ class _Session:
 class Sessions:
     """The sessions of a server, by the values of their cookies. Use it from one event loop."""
 
-    def __init__(self, environment: Environment, *, most: int, idle_s: float) -> None:
-        """At most `most` sessions are open at once. One without a request for `idle_s` seconds is closed."""
+    def __init__(self, environment: Environment, *, most: int, idle_s: float, wait_s: float) -> None:
+        """At most `most` sessions are open at once, and further ones wait for up to `wait_s` seconds.
+
+        One without a request for `idle_s` seconds is closed.
+        """
+        self.max_steps = environment.max_steps
         self._environment = environment
         self._most = most
         self._idle_s = idle_s
+        self._wait_s = wait_s
+        self._room = asyncio.Semaphore(most)
+        self._waiting = 0
         self._open: dict[str, _Session] = {}
         self._ended: dict[str, _Session] = {}
 
@@ -54,15 +62,38 @@ class Sessions:
         for row in self._environment.rows():
             yield {"responses_create_params": {"input": row["prompt"], "tools": tools}, "problem_id": row["problem_id"]}
 
-    def seed(self, row: JSONObject) -> str:
-        """Start a session for a row, and return its name. The workspace is opened meanwhile."""
+    def problem_of(self, row: JSONObject) -> str:
+        """The id of a row's problem. Raises `UserError` if the environment has no such problem."""
         if "problem_id" not in row:
             raise UserError("'problem_id' is missing; take the rows from GET /rows")
-        if len(self._open) >= self._most:
-            raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, f"{self._most} sessions are open already; try again")
+        self._environment.check_id(row["problem_id"])
+        return str(row["problem_id"])
+
+    async def seed(self, problem_id: str) -> str:
+        """Start a session once there is room, and return its name. The workspace is opened meanwhile."""
+        await self._wait_for_room()
+        try:
+            episode = self._environment.start(problem_id)
+        except BaseException:
+            self._room.release()
+            raise
         name = secrets.token_urlsafe()
-        self._open[name] = _Session(self._environment.start(row["problem_id"]), time.monotonic())
+        self._open[name] = _Session(episode, time.monotonic())
         return name
+
+    async def _wait_for_room(self) -> None:
+        full = f"{self._most} sessions are open already"
+        if self._waiting >= MAX_WAITING:
+            raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, f"{full}, and {MAX_WAITING:,} more wait; try again")
+        self._waiting += 1
+        try:
+            async with asyncio.timeout(self._wait_s):
+                await self._room.acquire()
+        except TimeoutError:
+            why = f"{full}, and this one got no turn within {self._wait_s:g} s (--session-wait); try again"
+            raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, why) from None
+        finally:
+            self._waiting -= 1
 
     async def call(self, name: str | None, tool: str, arguments: object) -> str:
         """The text that the model gets for a tool call. A wrong call is the model's mistake, and gets a text too."""
@@ -108,6 +139,7 @@ class Sessions:
 
     def _close(self, name: str) -> None:
         self._open.pop(name).episode.abandon()
+        self._room.release()
 
     async def expire(self) -> None:
         """Close idle sessions, until this is cancelled."""

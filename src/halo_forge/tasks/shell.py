@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
-from halo_forge.errors import ToolchainError
+from halo_forge.errors import JudgeError, Shortage, ToolchainError
 from halo_forge.sandbox.environment import MEBIBYTE, PATH
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Task
@@ -34,14 +34,18 @@ class AgentShell:
 
     def run(self, command: str) -> CommandResult:
         wall_s = _WALL_PER_CPU * self.cpu_s
-        done = self.workspace.run(
-            command,
-            env=self.env,
-            cpu_s=self.cpu_s,
-            timeout_s=wall_s,
-            output_bytes=_OUTPUT_MB * MEBIBYTE,
-            merge_stderr=True,
-        )
+        try:
+            done = self.workspace.run(
+                command,
+                env=self.env,
+                cpu_s=self.cpu_s,
+                timeout_s=wall_s,
+                output_bytes=_OUTPUT_MB * MEBIBYTE,
+                merge_stderr=True,
+            )
+        except Shortage:
+            self.workspace.close()  # the episode gets no verdict, and the others may need its space now
+            raise
         if done.killed_by is None:
             return CommandResult(done.stdout, done.exit_code if done.signal is None else 128 + done.signal)
         limits = {
@@ -55,7 +59,10 @@ class AgentShell:
 
     def answer(self, submitted: str | None = None) -> Answer:
         if submitted is None:
-            return self.task.answer(self.problem, self.workspace)
+            try:
+                return self.task.answer(self.problem, self.workspace)
+            except OSError as error:  # halo-forge itself may be out of open files
+                raise JudgeError(f"the workspace can't be read: {error.strerror}") from error
         if self.problem.is_tree:
             return Answer(submitted, SampleForm.PATCH)
         # An ordinary problem is judged by its file, so a patch only says that the agent has submitted.

@@ -8,8 +8,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from halo_forge.errors import JudgeError
-from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import Command, ResourceLimits, Sandbox
 from halo_forge.types import Execution, KilledBy, Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.python.interpreter import Interpreter, own_interpreter
@@ -105,15 +103,11 @@ class JudgeContext:
         """Run a command in the sandbox.
 
         Raises:
-            JudgeError: the sandbox failed, or the kernel killed the program because the machine ran out of memory.
+            JudgeError: the sandbox failed, or the machine ran out of something.
         """
-        kills_before = proc.oom_kills_before()
-        execution = self.sandbox.run(
+        return self.sandbox.run(
             command if command.zygote else replace(command, zygote=executor(command.read_only, command.hidden))
         )
-        if execution.killed_by is None and execution.signal == SIGKILL and proc.oom_kills() > kills_before:
-            raise JudgeError("the machine ran out of memory and the kernel killed the program")
-        return execution
 
     def flags(self, default: tuple[str, ...]) -> tuple[str, ...]:
         """The user's compiler flags, or `default` if there are none."""

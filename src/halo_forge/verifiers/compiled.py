@@ -15,7 +15,6 @@ from dataclasses import dataclass, field, replace
 
 from halo_forge.answers.extract import Refusal, extract_program
 from halo_forge.errors import JudgeError, ToolchainError
-from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import RESULT_FD, Command, ResourceLimits
 from halo_forge.types import (
     Case,
@@ -282,11 +281,8 @@ class CompiledVerifier:
 
     def _compile_normally(self, toolchain: Toolchain, command: Command) -> Execution:
         spec = toolchain.spec
-        kills_before = proc.oom_kills_before()
         execution = self.context.run(command)
         if _lost_subprocess(execution):
-            if proc.oom_kills() > kills_before:
-                raise JudgeError(f"the machine ran out of memory and the kernel killed a part of {spec.compiler}")
             execution = self.context.run(command)
             # A sample can fake the message, but the self-test program does not, so it shows whether the kill is real.
             names = spec.names_for(spec.self_test)

@@ -8,7 +8,7 @@ import traceback
 from dataclasses import replace
 
 from halo_forge.answers.extract.middle import with_gap_filled
-from halo_forge.errors import Cancelled, JudgeError
+from halo_forge.errors import Cancelled, ClusterLost, JudgeError
 from halo_forge.types import Anomaly, FinishReason, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import Verifier
 
@@ -20,6 +20,7 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
 
     Raises:
         Cancelled: the run was cancelled during judging.
+        ClusterLost: no sample can be judged any more.
     """
     if problem.fault is not None:
         return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=problem.fault)
@@ -32,7 +33,7 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
     try:
         problem, sample = with_gap_filled(problem, sample)
         return _with_left_out_files(sample, _with_wanted_errors(problem, verifier.verify(problem, sample)))
-    except Cancelled:
+    except (Cancelled, ClusterLost):
         raise
     except JudgeError as error:
         why = str(error)

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from halo_forge.errors import Cancelled, EngineError
+from halo_forge.errors import Cancelled, EngineError, Shortage
 from halo_forge.sandbox.base import Command, ResourceLimits, Tier
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.types import Execution, KilledBy
@@ -75,6 +75,17 @@ def test_what_was_starved_is_run_again_and_that_counts(second: Execution) -> Non
     inner = ScriptedSandbox(STARVED, second)
     assert FairSandbox(inner).run(COMMAND) is second
     assert inner.left == 0
+
+
+def short_of_memory() -> Execution:
+    raise Shortage("the machine ran out of memory")
+
+
+def test_a_run_is_repeated_once_after_a_shortage_or_a_suspension() -> None:
+    assert FairSandbox(ScriptedSandbox(short_of_memory, FINE)).run(COMMAND) is FINE
+    assert FairSandbox(ScriptedSandbox(replace(FINE, exit_code=1, suspended_s=25), FINE)).run(COMMAND) is FINE
+    with pytest.raises(Shortage):
+        FairSandbox(ScriptedSandbox(short_of_memory, short_of_memory, FINE)).run(COMMAND)
 
 
 def test_the_second_run_is_alone() -> None:

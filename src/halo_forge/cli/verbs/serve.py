@@ -19,7 +19,7 @@ It speaks SandboxFusion's /run_code, for verl and others, and has /judge, /get_r
 Examples:
   halo-forge serve
   halo-forge serve --port 8080 --workers 16 --python ENV
-  halo-forge serve --prompts ./tasks
+  halo-forge serve --prompts ./tasks --nemo-gym gym
 
 Exit status: 2 a mistake in the command, 130 stopped.
 """
@@ -54,6 +54,13 @@ class ServeOptions(JudgingOptions):
     session_timeout: Annotated[
         float | None,
         typer.Option(metavar="S", help="Close an episode after this long without a request.", show_default="1800"),
+    ] = None
+    session_wait: Annotated[
+        float | None,
+        typer.Option(metavar="S", help="How long an episode beyond --sessions waits for room.", show_default="3600"),
+    ] = None
+    nemo_gym: Annotated[
+        str | None, path_option(metavar="DIR", help="Write NeMo Gym's configuration and data set for this server here.")
     ] = None
     max_steps: Annotated[
         int | None, typer.Option(metavar="N", help="The most commands of one episode.", show_default="100")

@@ -17,6 +17,9 @@ link_node_modules() (
 link_package_managers() {
     printf '%s\n' manage-package-manager-versions=false package-manager-strict=false verify-deps-before-run=false \
         loglevel=error update-notifier=false >"$HOME/.npmrc"
+    # Since version 11, pnpm reads only its registries there.
+    mkdir -p "$HOME/.config/pnpm" || return
+    printf '%s\n' 'verifyDepsBeforeRun: false' 'pmOnFail: ignore' 'updateNotifier: false' >"$HOME/.config/pnpm/config.yaml"
 }
 
 # $1 is the module cache, if there is one.

@@ -21,6 +21,7 @@ from halo_forge.sandbox.zygote.confinement import empty_directory
 
 ROLES = ("job", "server")
 _PREFIX = "halo-forge-job-"
+WORKSPACE_PREFIX = f"{_PREFIX}workspace-"
 
 
 def temporary_directory() -> Path:
@@ -55,9 +56,9 @@ class LockedDirectory:
         lock: the descriptor of an empty file that holds the lock.
     """
 
-    def __init__(self, parent: Path) -> None:
+    def __init__(self, parent: Path, prefix: str = _PREFIX) -> None:
         while True:
-            self.path = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=parent))
+            self.path = Path(tempfile.mkdtemp(prefix=prefix, dir=parent))
             with contextlib.suppress(FileNotFoundError):  # another process removed it as abandoned before it was locked
                 self.lock = _open_lock(self.path)
                 fcntl.flock(self.lock, fcntl.LOCK_EX)

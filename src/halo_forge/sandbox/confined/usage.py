@@ -34,6 +34,7 @@ class ConfinedGauge(Gauge):
     """Measures the memory, files and sockets of one job, which may store up to `max_bytes` in `directories`."""
 
     def __init__(self, directories: Sequence[Path], max_bytes: int, uid: int | None) -> None:
+        self.directory = directories[0]
         self._directories = directories
         self._max_bytes = max_bytes
         self._uid = uid

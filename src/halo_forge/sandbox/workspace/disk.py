@@ -7,6 +7,9 @@ at intervals of the commands' elapsed time.
 
 A sparse file counts with its whole length, because reading it takes that much memory. The free space does not show it,
 so a small tree is also added up after every command.
+
+The limits of all workspaces together may be far more than the disk has. So each also gets a share of the free space.
+They belong to several processes, and know of each other only by their directories.
 """
 
 from __future__ import annotations
@@ -17,11 +20,14 @@ import time
 from collections.abc import Collection
 from pathlib import Path
 
+from halo_forge.errors import Shortage
 from halo_forge.sandbox import proc
+from halo_forge.sandbox.confined.directory import WORKSPACE_PREFIX
 from halo_forge.sandbox.confined.usage import open_files, reading_as
-from halo_forge.sandbox.environment import MEBIBYTE
+from halo_forge.sandbox.environment import MAX_UIDS, MEBIBYTE
 from halo_forge.sandbox.supervise import Gauge
 from halo_forge.sandbox.workspace.files import walk
+from halo_forge.sandbox.zygote.confinement import is_disk_full
 
 _BLOCK_BYTES = 512
 _MIN_FILE_BYTES = 4096  # so that the limit also bounds the number of files
@@ -29,13 +35,21 @@ _MIN_INTERVAL_S = 1.0
 _INTERVAL_IN_SCANS = 50  # scans at intervals add at most a fiftieth to the time of commands
 _FEW_FILES = 300  # adding up so many takes about a millisecond
 _CLEAN_UP_BYTES = MEBIBYTE  # what a command may add to a workspace that is already full
+_MAX_SHARES = 16  # a workspace may take so many times its equal share of the free space, because most take none
+_MAX_PART = 0.5  # of the free space, however few workspaces there are
+_MAX_FILE_PART = 0.75  # for one file. The kernel enforces this, whereas a command can fill a small disk unmeasured
+_ROOM_WAIT_S, _ROOM_POLL_S = 2.0, 0.1  # for the workspace that has filled the disk to be removed
+_NOTICE_S = 0.5  # in which every running command is measured
+_MAKE_ROOM = "make room, or name a larger one in TMPDIR"
 
 
 class DiskGauge(Gauge):
     """Measures the commands of one workspace, whose files below `directory` may take `max_mb`."""
 
+    directory: Path
+
     def __init__(self, directory: Path, max_mb: int, uid: int | None) -> None:
-        self._directory = directory
+        self.directory = directory
         self._device = directory.stat().st_dev
         self._max_mb = max_mb
         self._uid = uid
@@ -46,7 +60,16 @@ class DiskGauge(Gauge):
         self._growth = 0  # bytes that the files may have gained since
         self._files = 0  # at the last scan
         self._next_scan_s = 0.0  # elapsed time of commands until the next scan
+        self._on_disk = 0  # bytes at the last scan, without the holes of sparse files
+        self._workspaces: int | None = None  # on this disk; counted at most once for each command
         self._scan()
+        self.mark()
+
+    def mark(self) -> None:
+        """Let only what is added from now on count towards the share."""
+        if self._growth > MEBIBYTE:
+            self._scan()
+        self._marked = self._at_start = self._on_disk, self._files
 
     @property
     def file_mb(self) -> int:
@@ -55,7 +78,19 @@ class DiskGauge(Gauge):
         A command can overshoot the limit until it is measured. To keep that from adding up, commands can only read and
         delete once the files take twice the limit.
         """
-        return 0 if self._used > 2 * self._max_mb * MEBIBYTE else self._max_mb
+        if self._used > 2 * self._max_mb * MEBIBYTE:
+            return 0
+        disk = os.statvfs(self.directory)
+        if not disk.f_blocks:  # this file system gives no sizes
+            return self._max_mb
+        fitting = self._used + self._growth + _MAX_FILE_PART * disk.f_bavail * disk.f_frsize
+        return min(self._max_mb, max(1, int(fitting) // MEBIBYTE))
+
+    def note_oversized_file(self, file_mb: int) -> None:
+        """Count a file at which a command was stopped. Raises `Shortage` if the disk had lowered its limit."""
+        if 0 < file_mb < self._max_mb:
+            raise Shortage(f"a file of over {file_mb:,} MB does not fit on the disk; {_MAKE_ROOM}")
+        self.add(file_mb * MEBIBYTE)  # others may have freed as much space meanwhile
 
     def add(self, size: int) -> None:
         """Count a file that the free space may not show, such as one that halo-forge itself has written."""
@@ -63,9 +98,13 @@ class DiskGauge(Gauge):
 
     def start(self) -> None:
         """Prepare for a command. Space that others have taken since the last command does not count."""
+        give_up_at = time.monotonic() + _ROOM_WAIT_S
+        while is_disk_full(bytes(self.directory)) and time.monotonic() < give_up_at:
+            time.sleep(_ROOM_POLL_S)
         limit = self._max_mb * MEBIBYTE
         if self._used + self._growth > limit:
             self._scan()
+        self._at_start, self._workspaces = (self._on_disk, self._files), None
         self._allowed = limit if self._used <= limit else self._used + _CLEAN_UP_BYTES
         self._free, self._checked_at = self._free_space(), time.monotonic()
 
@@ -82,6 +121,41 @@ class DiskGauge(Gauge):
             self._scan(pids)
         return self._used > self._allowed
 
+    def check_share(self, pids: Collection[int]) -> None:
+        if not self._is_beyond_share():
+            return
+        if self._growth:  # which may be that of other workspaces
+            self._scan(pids)
+            if not self._is_beyond_share():
+                return
+        raise Shortage(
+            f"a workspace took more than its share of the disk's free space ({self._on_disk // MEBIBYTE:,} MB in "
+            f"{self._files:,} files); {_MAKE_ROOM}"
+        )
+
+    def _is_beyond_share(self) -> bool:
+        """Whether the running command may have taken the workspace past its share of the free bytes or inodes."""
+        disk = os.statvfs(self.directory)
+        on_disk, files = self._on_disk + self._growth, self._files + self._growth // _MIN_FILE_BYTES
+        has_more_bytes = disk.f_blocks > 0 and on_disk > self._at_start[0] + MEBIBYTE
+        if has_more_bytes and self._is_too_much(on_disk - self._marked[0], disk.f_bavail * disk.f_frsize):
+            return True
+        has_more_files = disk.f_files > 0 and files > self._at_start[1] + _FEW_FILES
+        return has_more_files and self._is_too_much(files - self._marked[1], disk.f_favail)
+
+    def _is_too_much(self, taken: int, free: int) -> bool:
+        part = taken / max(1, taken + free)
+        if part <= _MAX_SHARES / MAX_UIDS:  # there are never more workspaces, so they need not be counted
+            return False
+        if self._workspaces is None:
+            self._workspaces = sum(name.startswith(WORKSPACE_PREFIX) for name in os.listdir(self.directory.parent))
+        return part > min(_MAX_PART, _MAX_SHARES / max(1, self._workspaces))
+
+    def let_others_notice(self) -> None:
+        """If the disk is full, wait until the commands that it may have disturbed have seen that."""
+        if is_disk_full(bytes(self.directory)):
+            time.sleep(_NOTICE_S)
+
     def memory_mb(self, pids: Collection[int]) -> float:
         with reading_as(self._uid):
             return super().memory_mb(pids)
@@ -91,24 +165,26 @@ class DiskGauge(Gauge):
 
     def _free_space(self) -> tuple[int, int]:
         """The free blocks and the free inodes of the file system, both in bytes."""
-        found = os.statvfs(self._directory)
+        found = os.statvfs(self.directory)
         return found.f_bfree * found.f_frsize, found.f_ffree * _MIN_FILE_BYTES
 
     def _scan(self, pids: Collection[int] = ()) -> None:
         """Add up the files, including deleted ones that `pids` still have open."""
         started = time.monotonic()
-        deleted = (
+        deleted = [
             found for found in open_files(pids, self._uid) if not found.st_nlink and found.st_dev == self._device
-        )
+        ]
         used = sum(map(_size, deleted))
+        self._on_disk = sum(map(_size_on_disk, deleted))
         is_complete = True
         self._files = 0
-        for _, found in walk(self._directory, is_changing=bool(pids)):
+        for _, found in walk(self.directory, is_changing=bool(pids)):
             self._files += 1
             if found is None:
                 is_complete = False
             else:
                 used += _size(found)
+                self._on_disk += _size_on_disk(found)
         # Anything may lie in a directory that can't be listed, so the estimate stands.
         self._used = used if is_complete else max(used, self._used + self._growth)
         self._growth = 0
@@ -116,5 +192,13 @@ class DiskGauge(Gauge):
 
 
 def _size(found: os.stat_result) -> int:
-    names = 1 if stat.S_ISDIR(found.st_mode) else max(1, found.st_nlink)  # hard links share their blocks
-    return max(_MIN_FILE_BYTES, max(found.st_size, found.st_blocks * _BLOCK_BYTES) // names)
+    return max(_MIN_FILE_BYTES, found.st_size // _names(found), _size_on_disk(found))
+
+
+def _size_on_disk(found: os.stat_result) -> int:
+    return found.st_blocks * _BLOCK_BYTES // _names(found)
+
+
+def _names(found: os.stat_result) -> int:
+    """How many hard links share a file's blocks."""
+    return 1 if stat.S_ISDIR(found.st_mode) else max(1, found.st_nlink)

@@ -12,7 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Self
 
-from halo_forge.errors import JudgeError, SandboxError, UserError, quote_path, require_linux
+from halo_forge.errors import JudgeError, SandboxError, Shortage, UserError, quote_path, require_linux
 from halo_forge.sandbox.base import (
     AUTO,
     PAYLOAD_FD,
@@ -128,7 +128,12 @@ class Workspace:
 
     def _open(self, sandbox: Sandbox, held: contextlib.ExitStack) -> None:
         # These modules need Linux.
-        from halo_forge.sandbox.confined.directory import LockedDirectory, remove_abandoned, temporary_directory
+        from halo_forge.sandbox.confined.directory import (
+            WORKSPACE_PREFIX,
+            LockedDirectory,
+            remove_abandoned,
+            temporary_directory,
+        )
         from halo_forge.sandbox.environment import PATH
         from halo_forge.sandbox.spawned import Guard
 
@@ -137,7 +142,7 @@ class Workspace:
         remove_abandoned(parent)
         # The files are removed first: until then, the guard must watch them and no other job may get their user id.
         outlives_files = held.enter_context(contextlib.ExitStack())
-        directory = held.enter_context(contextlib.closing(LockedDirectory(parent)))
+        directory = held.enter_context(contextlib.closing(LockedDirectory(parent, WORKSPACE_PREFIX)))
         outlives_files.callback(Guard(directory.path).close)
         self._volume = Volume(directory.path, self.path)
         self._session = sandbox.open_session(self._volume)
@@ -186,7 +191,8 @@ class Workspace:
             The exit code, the output so far, and the limit that the command reached, if any.
 
         Raises:
-            JudgeError: the sandbox itself failed. The command may have run in part, and the files stay.
+            JudgeError: the sandbox itself failed, or the machine ran out of something. The command may have run in
+                part, and the files stay.
         """
         arguments.check_type("command", command, str)
         arguments.check_type("stdin", stdin, str, bytes)
@@ -241,18 +247,34 @@ class Workspace:
 
     def _execute(self, job: Command, until: Callable[[], bool] | None = None) -> Execution:
         with self._turn():
-            self._gauge.start()
             self._gauge.until = until
-            limits = replace(job.limits, file_mb=self._gauge.file_mb)
             try:
-                result = self._session.run(replace(job, limits=limits), self._gauge)
-            finally:
-                self._files.unlock()
-            if result.exit_code == _FILE_TOO_LARGE:  # others may have freed as much space meanwhile
-                self._gauge.add(limits.file_mb * 1024**2)
-            if self._gauge.exceeds_disk_limit(()) and result.killed_by is None:
-                result = replace(result, killed_by=KilledBy.FILES)
+                result = self._run_within_disk(job)
+            except Shortage:
+                self._gauge.let_others_notice()  # the caller may remove the files that have filled the disk
+                raise
+            except OSError as error:  # halo-forge itself may be out of open files
+                raise JudgeError(f"the workspace can't be measured: {error.strerror}") from error
         return replace(result, stdout=self._paths.from_real(result.stdout), stderr=self._paths.from_real(result.stderr))
+
+    def _run_within_disk(self, job: Command) -> Execution:
+        self._gauge.start()
+        limits = replace(job.limits, file_mb=self._gauge.file_mb)
+        try:
+            result = self._session.run(replace(job, limits=limits), self._gauge)
+        finally:
+            self._files.unlock()
+        if result.exit_code == _FILE_TOO_LARGE:
+            self._gauge.note_oversized_file(limits.file_mb)
+        if self._gauge.exceeds_disk_limit(()):
+            return replace(result, killed_by=result.killed_by or KilledBy.FILES)
+        self._gauge.check_share(())
+        return result
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether a command is running that has hardly used a CPU of late, such as a server or ``sleep``."""
+        return self._gauge.is_waiting
 
     def listen(self, path: str) -> socket.socket:
         """A new Unix socket in the tree or in /tmp, at which commands can reach the caller, who closes it."""
@@ -295,6 +317,7 @@ class Workspace:
         """Make the present state of the tree the base of `changes`."""
         with self._turn():
             self._base = Snapshot(self._volume.tree)
+            self._gauge.mark()
 
     def changes(self, include: Callable[[str, int], bool] = lambda path, size: True) -> dict[str, File | None]:
         """The files of the tree that differ from the initial ones, or from those at the last `mark`.

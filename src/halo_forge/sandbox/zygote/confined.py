@@ -76,6 +76,7 @@ class ConfinedForker(Forker):
         self._listeners, self._to_monitor = socketpair(AF_UNIX, SOCK_SEQPACKET)  # each fork sends its listener
         self._workdirs = settings["workdirs"]
         self._to_empty = settings["temporary"]
+        self._has_kept_files = False
         self._umask = os.umask(0)  # the monitor applies the caller's umask instead
         self._children = os.open(b"/proc/self/task/%d/children" % os.getpid(), os.O_RDONLY)
         super().__init__(control)
@@ -165,9 +166,15 @@ class ConfinedForker(Forker):
         end_processes(self._of_job)  # none of them can fork, since no call is answered meanwhile
         self._take_listeners()
         self._monitors[JOB].stop()
-        for directory in self._to_empty:
-            confinement.empty_directory(directory)
+        # halo-forge has to see that the disk was full. The files then go with this zygote, which is not used again.
+        self._has_kept_files = confinement.is_disk_full(self._to_empty[0])
+        if not self._has_kept_files:
+            for directory in self._to_empty:
+                confinement.empty_directory(directory)
         return end
+
+    def _is_clean(self) -> bool:
+        return not self._has_kept_files
 
 
 def _leave_keeper(control: Socket, directory: bytes) -> None:

@@ -20,6 +20,8 @@ SECBIT_NO_SETUID_FIXUP = 4
 _PR_SET_NO_NEW_PRIVS = 38
 _PR_CAP_AMBIENT = 47
 _AMBIENT_RAISE = 2
+_MIN_FREE_BYTES = 16 * 1024 * 1024  # file systems refuse writes somewhat before their last block
+_MIN_FREE_INODES = 16
 
 # Landlock's system calls and their flags, from linux/landlock.h
 _CREATE_RULESET = 444
@@ -97,6 +99,17 @@ def _allow(ruleset: int, path: bytes, rights: int) -> None:
         rule = pack("=Qi", rights, fd)  # struct landlock_path_beneath_attr
         syscall(_ADD_RULE, ruleset, _PATH_BENEATH, rule, 0)
     os.close(fd)
+
+
+def is_disk_full(path: bytes) -> bool:
+    """Whether the file system of `path` has so little room left that a write or a new file may fail."""
+    try:
+        disk = os.statvfs(path)
+    except OSError:
+        return False
+    # Some file systems give no sizes, and some have no fixed number of inodes.
+    lacks_bytes = disk.f_bavail * disk.f_frsize < min(_MIN_FREE_BYTES, disk.f_blocks * disk.f_frsize // 32)
+    return lacks_bytes or disk.f_favail < min(_MIN_FREE_INODES, disk.f_files // 32)
 
 
 def empty_directory(path: bytes) -> None:

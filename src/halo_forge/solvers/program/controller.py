@@ -12,6 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 
+from halo_forge._util.clock import RunningClock
 from halo_forge.episode import Ending, Step
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.models.messages import Message, Prompt, Reply, ToolCall
@@ -26,6 +27,7 @@ from halo_forge.types import Execution, FinishReason, SamplingOverrides
 
 _MAX_BROKEN_CALLS = 3  # in a row
 MAX_STORED_BYTES = 64 * 1024 * 1024  # of an episode's requests, in which each distinct message counts once
+_ASKED_EVERY_S = 0.25  # whether the episode is over
 _SIGNALLED = 128  # a shell's exit status is higher if a signal has ended its command
 _CONTROL = Prompt("", (Message("user", "Reply with OK."),), sampling=SamplingOverrides(max_tokens=16))
 
@@ -81,7 +83,8 @@ class EpisodeController:
         self._lock = threading.Lock()
         self._requests = 0
         self._open: list[Turn] = []
-        self._active_at = time.monotonic()
+        self._clock = RunningClock(_ASKED_EVERY_S)
+        self._silent_since: float | None = None  # by that clock
         self._is_context_full = False
         self._end: Ending | BaseException | None = None
 
@@ -112,11 +115,14 @@ class EpisodeController:
             self._end = self._end or how
 
     def is_over(self) -> bool:
-        """Whether the program has to be stopped. Time in which the model works is no silence."""
+        """Whether the program has to be stopped. Time in which the model works, or we are suspended, is no silence."""
         with self._lock:
             if self._stop is not None and self._stop.is_set():
                 self._end = self._end or Cancelled("stopped")
-            if not self._open and time.monotonic() - self._active_at > self._rules.settings.max_silence_s:
+            now = self._clock.read()
+            if self._silent_since is None:
+                self._silent_since = now
+            if not self._open and now - self._silent_since > self._rules.settings.max_silence_s:
                 self._end = self._end or self._seen_ending() or Ending.HUNG
             return self._end is not None
 
@@ -149,7 +155,7 @@ class EpisodeController:
         finally:
             with self._lock:
                 self._open = [one for one in self._open if one is not turn]
-                self._active_at = time.monotonic()
+                self._silent_since = None
 
     def _reply_without_broken_call(self, turn: Turn, incoming: Incoming) -> Outcome:
         """No API can pass on a broken call. A server would send an error, after which programs ask again."""

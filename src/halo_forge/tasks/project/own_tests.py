@@ -11,6 +11,7 @@ from pathlib import PurePosixPath
 
 from halo_forge.answers.edits.places import indent_of
 from halo_forge.project import Project
+from halo_forge.tasks.project import steering
 from halo_forge.tasks.project.reports import TestResult
 
 _DEFINITION = re.compile(
@@ -23,14 +24,6 @@ _DEFINITION = re.compile(
 )
 _RUST_MODULE = re.compile(r"\bmod (\w+)\b")
 _TEST_FILE = re.compile(r"(?:^|/)(?:test_[^/]*|[^/]*(?:_test|\.test|\.spec|Tests?)\.\w+)$|(?:^|/)(?:tests?|__tests__)/")
-# Files that a runner reads by itself, or that would be imported in its place.
-_CONFIGURATION = re.compile(
-    r"(?:^|/)(?:(?:conftest|sitecustomize|usercustomize)\.py|\.?pytest\.(?:ini|toml)|tox\.ini|\.mocharc\.\w+"
-    r"|(?:jest|vitest)\.(?:config|setup)\.\w+|junit-platform\.properties|\.cargo/config(?:\.toml)?)$"
-    r"|^_?(?:pytest|unittest|pluggy)(?:\.py$|/)"
-)
-_MANIFESTS = frozenset({"pyproject.toml", "setup.cfg", "package.json", "Cargo.toml"})
-_TEST_SETTING = re.compile(r'pytest|addopts|"jest"\s*:\s*\{|"test"\s*:|setupFiles|\[\[test\]\]|harness|autotests')
 _WRITES_REPORT = re.compile(r"not ok|not [\"']|<testcase|\bREPORT\b")
 
 
@@ -73,12 +66,22 @@ def belongs_to_tests(project: Project, path: str, text: str) -> bool:
     before = project.text(path)
     if project.reference.get(path, before) != before or (path in project.editable and not project.reference):
         return False
-    if steers_runner(path, before or "", text):
+    if _is_loaded_unasked(project, path, before, text):
         return True
     if _TEST_FILE.search(path) and _DEFINITION.search(text if before is None else before):
         return True
     is_run = path in re.findall(r"[\w./-]+", f"{project.build} {project.test}".replace(" ./", " "))
     return is_run and path not in project.editable and _WRITES_REPORT.search(before or "") is not None
+
+
+def _is_loaded_unasked(project: Project, path: str, before: str | None, text: str) -> bool:
+    if steering.steers_runner(path, before or "", text):
+        return True
+    if steering.is_build_script(path, lambda manifest: project.text(manifest) is not None):
+        return True
+    if path.endswith("_test.go"):  # go compiles each into the tests' program, and runs its init functions
+        return True
+    return before is None and steering.shadows_module(path, project.commit.roots if project.commit else ())
 
 
 def looks_like_tests(path: str, text: str) -> bool:
@@ -89,13 +92,6 @@ def looks_like_tests(path: str, text: str) -> bool:
 def defines_tests(text: str) -> bool:
     """Whether a file defines a test."""
     return _DEFINITION.search(text) is not None
-
-
-def steers_runner(path: str, before: str, after: str) -> bool:
-    """Whether a test runner reads this file by itself or, for a manifest, whether its test settings have changed."""
-    if PurePosixPath(path).name in _MANIFESTS:
-        return any(map(_TEST_SETTING.search, set(after.splitlines()) ^ set(before.splitlines())))
-    return _CONFIGURATION.search(path) is not None
 
 
 def _extensions(paths: Iterable[str]) -> tuple[str, ...]:

@@ -21,7 +21,6 @@ from types import MappingProxyType
 from halo_forge._util.lru import LruCache
 from halo_forge.answers.extract import Refusal, extract_program
 from halo_forge.errors import JudgeError, ToolchainError, last_line, pip_install
-from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, ResourceLimits, Zygote
 from halo_forge.types import (
     Case,
@@ -37,7 +36,7 @@ from halo_forge.types import (
     Verdict,
 )
 from halo_forge.verifiers import safe_errors
-from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, shorten
+from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, shorten
 from halo_forge.verifiers.checkers import run_cases
 from halo_forge.verifiers.python.batches import PARSED, BatchedCases
 from halo_forge.verifiers.python.reports import read_report, suite_verdict, why_not_parsed
@@ -194,7 +193,6 @@ class PythonVerifier:
             # Suites with threads and sockets often wait forever for a wrong answer, and some have limits of minutes.
             limits = replace(limits, wall_limit_s=min(limits.wall_s, limits.cpu_s + _MAX_WAITING_S))
         is_forked = bool(suite) and not problem.in_process  # forks lack the modules that other suites need
-        kills_before = proc.oom_kills_before()
         command = self._command(
             ("in-process" if problem.in_process else "suite", PAYLOAD_FD, RESULT_FD),
             limits,
@@ -202,10 +200,7 @@ class PythonVerifier:
             zygote=self._zygote if is_forked else None,
         )
         execution = self._run(replace(command, uses_server=True) if is_forked and is_repeatable else command)
-        report = read_report(execution.result, nonce)
-        if report.get("signal") == SIGKILL and proc.oom_kills() > kills_before:
-            raise JudgeError("the machine ran out of memory and the kernel killed the solution")
-        return execution, report, limits
+        return execution, read_report(execution.result, nonce), limits
 
     def _compile_inside(self, *parts: str | None) -> bytes:
         """Compile a suite with the sandbox's Python; empty if that fails, so the tester compiles it for each sample."""

@@ -1,0 +1,23 @@
+"""Finds the control groups of this process, in version 1 and version 2. Nothing is changed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+_ROOT = Path("/sys/fs/cgroup")
+
+
+def own_cgroups(controller: str) -> Iterator[Path]:
+    """The folders of this process's group and of those above it. A container may see only the top one.
+
+    Args:
+        controller: its name in version 1, such as ``memory``, or empty for version 2.
+    """
+    with suppress(OSError):
+        for line in Path("/proc/self/cgroup").read_text().splitlines():
+            _, controllers, name = line.split(":", 2)
+            if controller in controllers.split(","):
+                own = Path(name.lstrip("/"))
+                yield from (_ROOT / controller / path for path in (own, *own.parents))

@@ -1,0 +1,112 @@
+"""Notices that the machine ran out of disk space, memory, processes or open files while a command ran.
+
+Only the kernel's figures decide, never what a command prints. The kernel counts the processes that it kills for memory
+and the forks that a control group refuses, so none of those is missed. The rest is looked at whenever the command is
+measured, and at its start and end.
+
+Limits: a disk quota does not show in these figures, and neither does a machine that is only slow because it swaps.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+import re
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+from halo_forge.errors import Shortage
+from halo_forge.sandbox.cgroups import own_cgroups
+from halo_forge.sandbox.proc import read_file
+from halo_forge.sandbox.zygote.confinement import is_disk_full
+
+_OOM_KILLS = re.compile(rb"^oom_kill (\d+)$", re.MULTILINE)  # "oom_kill 3"
+_REFUSED_FORKS = re.compile(rb"^max (\d+)$", re.MULTILINE)  # "max 3"
+_ALL_THREADS = re.compile(rb" \d+/(\d+) ")  # "0.20 0.18 0.12 1/80 11206" has 80
+_NEARLY_ALL = 0.98  # of the machine's processes or files; the kernel keeps the last ones for root
+
+_NO_MEMORY = "the machine ran out of memory and the kernel killed a process; free memory, or lower --workers"
+_NO_PROCESSES = "the machine ran out of processes; raise its limit (pids.max, pid_max), or lower --workers"
+_NO_FILES = "the machine ran out of open files; raise its limit (fs.file-max), or lower --workers"
+
+
+class _Counter(NamedTuple):
+    """A number in a file of the kernel, and what it means if that number rises."""
+
+    path: str
+    pattern: re.Pattern[bytes]
+    meaning: str
+
+    def read(self) -> int | None:
+        found = self.pattern.search(read_file(self.path))
+        return int(found[1]) if found else None
+
+
+class MachineWatch:
+    """Watches the machine from now on, for one command whose files are in `directory` if they are on a disk."""
+
+    def __init__(self, directory: Path | None) -> None:
+        self._directory = directory
+        self._before = {counter: counter.read() for counter in _counters(int(time.monotonic()))}
+        self._seen = self._full_disk()
+
+    def sample(self) -> None:
+        """Look at what is short only for a while. Raises `Shortage` if it is, or has been."""
+        self._seen = self._seen or self._full_disk() or _full_tables()
+        if self._seen is not None:
+            raise Shortage(self._seen)
+
+    def finish(self) -> None:
+        """Raise `Shortage` if the machine has run out of anything since the watch began."""
+        for counter, before in self._before.items():
+            if before is not None and (counter.read() or 0) > before:
+                raise Shortage(counter.meaning)
+        if (seen := self._seen or self._full_disk()) is not None:
+            raise Shortage(seen)
+
+    def _full_disk(self) -> str | None:
+        if self._directory is None or not is_disk_full(os.fsencode(self._directory)):
+            return None
+        return "the disk of the temporary directory is full; make room, or name a larger one in TMPDIR"
+
+
+def _full_tables() -> str | None:
+    """Whether the whole machine has nearly as many processes or open files as it may."""
+    threads = _ALL_THREADS.search(read_file("/proc/loadavg"))
+    limits = [int(text) for name in ("pid_max", "threads-max") if (text := read_file(f"/proc/sys/kernel/{name}"))]
+    if threads and limits and int(threads[1]) > _NEARLY_ALL * min(limits):
+        return _NO_PROCESSES
+    files = read_file("/proc/sys/fs/file-nr").split()  # open, unused, the most
+    if files and int(files[0]) > _NEARLY_ALL * int(files[-1]):
+        return _NO_FILES
+    return None
+
+
+@functools.lru_cache(maxsize=1)
+def _counters(_second: int) -> tuple[_Counter, ...]:
+    """The counters for this process. They are looked up anew each second, because it may be moved to another group."""
+    return _oom_counter(), *_fork_counters()
+
+
+def _oom_counter() -> _Counter:
+    """That of our own group if there is one, because the machine's also counts what happens in other containers."""
+    files = (
+        *(group / "memory.events.local" for group in own_cgroups("")),
+        *(group / "memory.oom_control" for group in own_cgroups("memory")),
+    )
+    counters = (_Counter(str(file), _OOM_KILLS, _NO_MEMORY) for file in files)
+    of_machine = _Counter("/proc/vmstat", _OOM_KILLS, _NO_MEMORY)
+    return next((counter for counter in counters if counter.read() is not None), of_machine)
+
+
+def _fork_counters() -> Iterator[_Counter]:
+    """Depending on the kernel, a refused fork counts in the group with the limit, or in that of the process."""
+    for controller in ("", "pids"):
+        limits = {group: text for group in own_cgroups(controller) if (text := read_file(f"{group}/pids.max"))}
+        limited = [group for group, text in limits.items() if text.strip() != b"max"]
+        if limited:
+            for group in {next(iter(limits)), *limited}:
+                name = "pids.events.local" if (group / "pids.events.local").exists() else "pids.events"
+                yield _Counter(str(group / name), _REFUSED_FORKS, _NO_PROCESSES)
