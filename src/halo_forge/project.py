@@ -171,6 +171,8 @@ class Commit:
         roots: the directories from which Python imports the project.
         earlier_tests: the hidden files as they were before the commit. An agent gets these in their place.
         deleted: the paths of the reference that the commit deletes.
+        variables: the names of the user's variables that the tests get. Their values are kept with `origin`.
+        tests_to_fix: how many of the project's expected tests, from the first, fail without the change.
     """
 
     origin: str
@@ -179,11 +181,15 @@ class Commit:
     earlier_tests: Tree = Tree()
     deleted: tuple[str, ...] = ()
     roles: Roles = Roles()
+    variables: tuple[str, ...] = ()
+    tests_to_fix: int | None = None
 
     def identity(self) -> dict[str, object]:
         """The fields that affect a verdict or an episode, as input for `halo_forge.types.Problem.hash`."""
         roles = {name: paths for name, paths in asdict(self.roles).items() if paths}
-        return {"ecosystems": self.ecosystems, "roots": self.roots, "earlier_tests": self.earlier_tests.digest, **roles}
+        variables = {"variables": self.variables} if self.variables else {}
+        tests = self.earlier_tests.digest
+        return {"ecosystems": self.ecosystems, "roots": self.roots, "earlier_tests": tests, **roles, **variables}
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,7 @@ from halo_forge.answers.extract import extract_program, labelled_language
 from halo_forge.audit import trivial
 from halo_forge.audit.mutants import mutants
 from halo_forge.audit.several_answers import why_checker
+from halo_forge.from_repo.commits.review import why_unfair
 from halo_forge.runs.submissions import SubmissionJudge
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, SampleForm, Submission, TestStyle, Verdict
@@ -38,6 +39,7 @@ class AuditFinding(StrEnum):
     RIGHT_SUBMISSION_FAILS = "right_submission_fails"
     MUTANTS_PASS = "mutants_pass"
     NEEDS_CHECKER = "needs_checker"
+    UNFAIR_TASK = "unfair_task"
 
 
 Finding = AuditFinding  # the released name
@@ -93,6 +95,8 @@ class Auditor:
             return found
         if problem.is_tree:
             self._untouched(problem, found)
+            if reasons := list(why_unfair(problem)):
+                found.findings[AuditFinding.UNFAIR_TASK] = "\n".join(reasons)
             return found
         if (sign := why_checker(problem, reference)) is not None:
             found.findings[AuditFinding.NEEDS_CHECKER] = sign

@@ -41,6 +41,7 @@ _TITLES = {
     AuditFinding.RIGHT_SUBMISSION_FAILS: "a right submission fails",
     AuditFinding.MUTANTS_PASS: "most mutants pass",
     AuditFinding.NEEDS_CHECKER: "seems to need a checker",
+    AuditFinding.UNFAIR_TASK: "the task is unfair",
 }
 
 
@@ -133,6 +134,7 @@ def _show_failures(audit: ProblemAudit) -> None:
     headings = {
         AuditFinding.NOT_JUDGED: Outcome.JUDGE_ERROR.value,
         AuditFinding.REFERENCE_FAILS: "".join(audit.reference[:1]),
+        AuditFinding.UNFAIR_TASK: "unfair; data from-repo --fresh would leave it out or correct it",
         AuditFinding.FLAKY: f"flaky ({', then '.join(audit.reference)})",
     }
     failures = [(f"{audit.id}: {headings[kind]}", why) for kind, why in audit.findings.items() if kind in headings]

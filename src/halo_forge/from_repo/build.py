@@ -110,6 +110,8 @@ def _make_from_functions(
     if since is not None and history.why_no_dates is not None:
         raise UserError(f"--since needs the history of {typed}, but {history.why_no_dates}")
     environment = request.required_python()
+    if request.other_python is not None:
+        note(str(request.python_note()))
     python = find_interpreter(environment)
     snapshot = read_repository(root, history)
     tree, tests = snapshot.tree, request.tests

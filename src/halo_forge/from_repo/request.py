@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from halo_forge.errors import UserError, quote_path
+from halo_forge.from_repo import environments
 from halo_forge.from_repo.history import History
 from halo_forge.from_repo.spec import FromRepoSpec
 
-_ENVIRONMENTS = (".venv", "venv", "env")
+_VARIABLE = re.compile(r"[A-Za-z_]\w*", re.ASCII)
+_OF_THE_SANDBOX = frozenset({"PATH", "PWD", "HOME", "TMPDIR", "REPORT", "PREBUILT", "PYTHON", "PYTHONPATH"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,6 +25,9 @@ class SetRequest:
         root, output: the real paths of the repository and of the set.
         tests: the paths of ``--tests``, relative to the repository.
         python: the environment of ``--python``, or else the one in the repository, if it has one.
+        other_python: without `python`, the environment that is active or that a tool has made for the project.
+        variables: the values of ``--env``, by name.
+        kept: the paths of ``--keep-file``, relative to the repository.
     """
 
     spec: FromRepoSpec
@@ -29,6 +36,9 @@ class SetRequest:
     history: History
     tests: list[str]
     python: str | None
+    other_python: environments.FoundEnvironment | None = None
+    variables: dict[str, str] = field(default_factory=dict, repr=False)
+    kept: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, spec: FromRepoSpec) -> SetRequest:
@@ -40,8 +50,20 @@ class SetRequest:
             raise UserError(f"-o {quote_path(str(spec.output))} has the repository in it; name a new directory")
         history = History(root)
         tests = [_test_path(root, str(path)) for path in spec.tests]
-        python = _own_environment(root, history) if spec.python is None else str(spec.python)
-        return cls(spec, root, output, history, tests, python)
+        python = environments.in_repository(root, history) if spec.python is None else spec.python
+        other = environments.elsewhere(root, history) if python is None else None
+        kept = tuple(sorted({_kept_path(root, history, str(path)) for path in spec.keep_file}))
+        return cls(
+            spec,
+            root,
+            output,
+            history,
+            tests,
+            None if python is None else str(python),
+            other,
+            _variables(spec.env),
+            kept,
+        )
 
     @property
     def typed(self) -> str:
@@ -50,21 +72,43 @@ class SetRequest:
 
     def required_python(self) -> str:
         """The Python environment. Raises `UserError` if there is none."""
-        if self.python is None:
-            raise UserError(f"--python is missing; name an environment in which the tests of {self.typed} pass")
-        return self.python
+        if self.python is not None:
+            return self.python
+        if self.other_python is not None:
+            return str(self.other_python.path)
+        raise UserError(
+            f"--python is missing; name or activate an environment in which the tests of {self.typed} pass, and in "
+            "which halo-forge is not installed"
+        )
+
+    def python_note(self) -> str | None:
+        """Says which environment is used, unless the user has named it."""
+        if self.spec.python is not None:
+            return None
+        path, how = self.other_python or (self.python, "which is in the repository")
+        return f"the tests run in the environment {quote_path(str(path))}, {how}; --python names another"
 
 
-def _own_environment(root: Path, history: History) -> str | None:
-    """The virtual environment that the user has made in a clone.
+def _variables(given: Iterable[str]) -> dict[str, str]:
+    """The values of ``--env``. No message has one, because it may be a secret."""
+    variables = {}
+    for text in given:
+        name, has_value, value = text.partition("=")
+        if not _VARIABLE.fullmatch(name) or "\0" in value:
+            raise UserError("--env takes the name of a variable, or NAME=VALUE")
+        if name in _OF_THE_SANDBOX:
+            raise UserError(f"--env {name}: the sandbox sets this variable itself; leave it out")
+        if not has_value and name not in os.environ:
+            raise UserError(f"--env {name}: there is no such variable; export it, or write {name}=VALUE")
+        variables[name] = value if has_value else os.environ[name]
+    return variables
 
-    Its Python is started outside the sandbox, so it must not be a file that came with the repository.
-    """
-    if not history.tracked:
-        return None
-    tracked = {path.partition("/")[0].lower() for path in history.tracked}
-    found = (root / name for name in _ENVIRONMENTS if name not in tracked)
-    return next((str(path) for path in found if (path / "pyvenv.cfg").is_file() and not (path / ".git").exists()), None)
+
+def _kept_path(root: Path, history: History, typed: str) -> str:
+    for path in (Path(os.path.normpath(root / typed)), Path(os.path.realpath(typed))):
+        if path.is_relative_to(root) and (name := path.relative_to(root).as_posix()) in history.tracked:
+            return name
+    raise UserError(f"--keep-file {quote_path(typed)}: git tracks no such file; pass its variables with --env instead")
 
 
 def _test_path(root: Path, typed: str) -> str:

@@ -48,6 +48,7 @@ class Reason(StrEnum):
     MERGE = "is a merge"
     IN_A_BRANCH = "is a part of a merged branch"
     NO_SOURCE = "changes no source"
+    NO_BEHAVIOUR = "changes only comments or versions"
     NO_TESTS = "adds or changes no test"
     OTHER_TESTS = "its tests are not among those that are run"
     TOO_LARGE = "is too large"
@@ -61,6 +62,7 @@ class Reason(StrEnum):
     REJECTED = "the model of --describe rejects it"
     NOT_DESCRIBED = "the model of --describe gives no usable text"
     UNKNOWABLE = "its tests need an unstated name or text"
+    MOCKS = "its tests mock a call that it introduces"
     FLAKY_TESTS = "its tests are flaky"
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Annotated, Self
 
-from pydantic import model_validator
+from pydantic import Field, model_validator
 
 from halo_forge.errors import UserError
 from halo_forge.problems.selection import Selection
@@ -24,8 +24,10 @@ class FromRepoSettings(JudgingSettings):
 
     Attributes:
         commits: whether to make tasks from commits, even if there are Python functions to use.
-        test: a shell command that runs the tests and writes a report to ``$REPORT``. It implies `commits`.
+        test: a shell command that runs the tests. It implies `commits`.
         tests: the files or directories of the tests to use; if empty, those that the test runner finds.
+        env: the variables that the tests get, as ``NAME`` or ``NAME=VALUE``. It implies `commits`.
+        keep_file: tracked files such as ``.env.test`` that enter the set although they may be secret. The same.
         describe: the model that writes the description of each task. It implies `commits`.
         show_tests: whether an agent gets the tests that judge it. It implies `commits`.
         fill_in: makes each function a gap for a completion model, which gets so many tokens of the file around it.
@@ -38,6 +40,8 @@ class FromRepoSettings(JudgingSettings):
     since: str | None = None
     limit: int | None = None
     tests: Annotated[Sequence[PathName], parsed_by(several)] = ()
+    env: Annotated[Sequence[str], parsed_by(several), Field(repr=False)] = ()
+    keep_file: Annotated[Sequence[PathName], parsed_by(several)] = ()
     describe: PathName | None = None
     show_tests: bool = False
     fill_in: Annotated[int | None, between(64, 1_000_000, "tokens")] = None
@@ -48,7 +52,7 @@ class FromRepoSettings(JudgingSettings):
         for name in sorted(self.given().keys() & NOT_FOR_FROM_REPO):
             raise UserError(f"{option(name)} is for judging answers, not for making a set; leave it out")
         if self.test is not None and not self.test.strip():
-            raise UserError("--test is empty; give a command that runs the tests and writes a report to $REPORT")
+            raise UserError("--test is empty; give a command that runs the tests")
         if self.fill_in is not None and self.asks_for_commits:
             raise UserError("--fill-in makes gaps in Python functions; leave out the options for commits")
         self.selection()
@@ -57,7 +61,8 @@ class FromRepoSettings(JudgingSettings):
     @property
     def asks_for_commits(self) -> bool:
         """Whether a setting is given that is only for tasks from commits."""
-        return self.commits or self.show_tests or self.test is not None or self.describe is not None
+        has_settings = bool(self.env or self.keep_file)
+        return self.commits or self.show_tests or self.test is not None or self.describe is not None or has_settings
 
     def selection(self) -> Selection:
         """The `limit` and `since` settings as a validated `Selection`."""

@@ -36,6 +36,7 @@ class Surroundings:
 
     Attributes:
         linking: a shell script that links the dependencies into the tree or the home directory.
+        secrets: further variables, whose values have to be masked in all output.
     """
 
     read_only: tuple[Path, ...]
@@ -43,6 +44,7 @@ class Surroundings:
     hidden: tuple[Path, ...] = ()
     programs: Mapping[str, Path] = field(default_factory=dict)
     linking: str = ""
+    secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
 
 
 def tool_variables(python: Interpreter, dependencies: Sequence[Dependency]) -> dict[str, str]:
@@ -72,6 +74,7 @@ def open_tree(context: JudgeContext, problem: Problem, tree: Tree, path: str, su
             {name: File(content, name in tree.executable) for name, content in tree.files.items()},
             path=path,
             env=surroundings.env,
+            secrets=surroundings.secrets,
             read_only=existing(surroundings.read_only),
             hidden=surroundings.hidden,
             programs=surroundings.programs,

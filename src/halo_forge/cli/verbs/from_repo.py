@@ -13,10 +13,10 @@ from halo_forge.cli.options import JudgingOptions
 HELP = """\
 Make a problem set from your own repository.
 
-With --commits, a commit whose tests fail before it and pass after it becomes a task for an agent. pytest, go test,
-cargo test, CTest, Maven, vitest, jest, mocha and node --test are recognised. Otherwise, a documented Python function
-that the tests run loses its body. The repository is only read, and its code runs only in the sandbox. The same
-command resumes.
+With --commits, a commit whose tests fail before it and pass after it becomes a task for an agent. pytest, unittest,
+Django, go test, cargo test, CTest, Maven, vitest, jest, mocha and node --test are recognised. Otherwise, a documented
+Python function that the tests run loses its body. The repository is only read, and its code runs only in the sandbox.
+The same command resumes.
 
 Exit status: 0 the set has problems, 1 nothing makes one, 2 a mistake in the command or its files, 130 stopped.
 """
@@ -34,6 +34,8 @@ class FromRepoOptions(JudgingOptions):
         "python",
         "test",
         "tests",
+        "env",
+        "keep_file",
         "describe",
         "show_tests",
         "fill_in",
@@ -53,7 +55,9 @@ class FromRepoOptions(JudgingOptions):
     python: Annotated[
         str | None,
         options.path_option(
-            "--python", metavar="ENV", help="A virtual environment in which the tests pass; by default PATH/.venv."
+            "--python",
+            metavar="ENV",
+            help="A Python environment in which the tests pass; by default PATH/.venv, the active one, or a tool's.",
         ),
     ] = None
     commits: Annotated[
@@ -64,7 +68,7 @@ class FromRepoOptions(JudgingOptions):
         str | None,
         typer.Option(
             metavar="COMMAND",
-            help="Run the tests with this command, which writes a report to $REPORT; implies --commits.",
+            help="Run the tests with this command, which may write a report to $REPORT; implies --commits.",
             show_default=False,
         ),
     ] = None
@@ -87,6 +91,22 @@ class FromRepoOptions(JudgingOptions):
         list[str] | None,
         typer.Option(
             metavar="PATH", help="Use only the tests in this file or directory; repeatable.", show_default=False
+        ),
+    ] = None
+    env: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="NAME[=VALUE]",
+            help="Give the tests this variable. The set gets only its name. Repeatable; implies --commits.",
+            show_default=False,
+        ),
+    ] = None
+    keep_file: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="PATH",
+            help="Put this tracked file, such as .env.test, into the set. Repeatable; implies --commits.",
+            show_default=False,
         ),
     ] = None
     describe: Annotated[

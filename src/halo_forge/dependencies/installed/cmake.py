@@ -47,6 +47,8 @@ def _locate(repository: Path, tree: Tree) -> list[Path]:
 
 def _packages(repository: Path, directories: Sequence[Path], own_names: Set[str]) -> Packages:
     settings = ['set(FETCHCONTENT_FULLY_DISCONNECTED ON CACHE BOOL "")']
+    # Without this, CMake 4 refuses an old commit, and any dependency that names a version below 3.5.
+    settings.append('set(CMAKE_POLICY_VERSION_MINIMUM 3.5 CACHE STRING "")')
     for source in sorted(matching(directories, ["*-src"])):
         name = source.name.removesuffix("-src").upper()
         settings.append(f'set(FETCHCONTENT_SOURCE_DIR_{name} [[{source}]] CACHE PATH "")')

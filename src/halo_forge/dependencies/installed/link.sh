@@ -41,8 +41,9 @@ link_go() (
     done
 )
 
+# Go has many messages for this: it may also fail to unpack a module into the cache, which is read-only.
 lacks_modules() {
-    (cd "$1" && go list -deps -test ./... 2>&1 >/dev/null) | grep -q -e GOPROXY=off -e 'requires go >='
+    ! (cd "$1" && go list -deps -test ./... >/dev/null 2>&1)
 }
 
 # The arguments are the packages that the project imports.

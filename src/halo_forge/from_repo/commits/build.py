@@ -2,25 +2,27 @@
 
 from __future__ import annotations
 
-import os
 import threading
 from collections import deque
+from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.dependencies.installed import ECOSYSTEMS, installed_packages, linking_script
-from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
+from halo_forge.errors import Cancelled, UserError, pluralise
 from halo_forge.events import Counted, Listener, Note
+from halo_forge.from_repo.commits.candidates import Candidates, find_candidates
 from halo_forge.from_repo.commits.describing import Describer, destination
 from halo_forge.from_repo.commits.growing import check_again, installed_versions
+from halo_forge.from_repo.commits.incremental import IncrementalVerifier
 from halo_forge.from_repo.commits.log import Entry, Log
 from halo_forge.from_repo.commits.maker import Draft, Screened, TaskMaker, id_of
-from halo_forge.from_repo.commits.newest import REPEATS, try_newest
 from halo_forge.from_repo.commits.projects import Projects
-from halo_forge.from_repo.commits.runners import NODE_TEST, PYTEST, Runner
-from halo_forge.from_repo.commits.suites import Suites, count_test_files
+from halo_forge.from_repo.commits.recognition import Recognised, not_run_note, recognise
+from halo_forge.from_repo.commits.suites import Suites
+from halo_forge.from_repo.commits.testing import Testers
 from halo_forge.from_repo.commits.trees import Trees
 from halo_forge.from_repo.folder import Checked, Manifest, SetFolder
 from halo_forge.from_repo.request import SetRequest
@@ -28,11 +30,18 @@ from halo_forge.from_repo.screening import LeftOut, Reason
 from halo_forge.models.registry import find_model
 from halo_forge.problems.projects.objects import OBJECTS, Objects
 from halo_forge.project import Tree
+from halo_forge.sandbox.base import Tier
+from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.store.files import store_errors
 from halo_forge.tasks.commit.verifier import CommitVerifier
-from halo_forge.tasks.opening import open_judge
-from halo_forge.tasks.repository.jobs import require_pytest
-from halo_forge.tasks.repository.origins import CommitOrigin, remember_commits
+from halo_forge.tasks.opening import OpenJudge, open_judge
+from halo_forge.tasks.repository.origins import (
+    CommitOrigin,
+    commit_origin,
+    remember_commits,
+    remember_variables,
+    setup_key,
+)
 
 _NOT_AS_A_WHOLE = (Reason.TOO_LARGE, Reason.MERGE, Reason.ROOT)  # the commits of such a branch are tried one by one
 
@@ -46,17 +55,15 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
     spec = request.spec
     model = None if spec.describe is None else find_model(str(spec.describe))
     log, entries = _history(request, listener)
-    folder, trees = SetFolder(Path(spec.output)), Trees(request.root)
-    files = trees.of("HEAD")
-    suites = _suites(request, files.own)
-    python = _environment(request, suites.runner, files.own)
+    folder, trees = SetFolder(Path(spec.output)), Trees(request.root, request.kept)
+    head = trees.of("HEAD")
+    found = recognise(request, head.own)
     inputs = {"--commits": True, "history": log.key, "--test": spec.test, "--tests": request.tests}
     inputs |= {"--show-tests": spec.show_tests or None, "--describe": model and True}
+    inputs |= {"--env": sorted(request.variables) or None, "--keep-file": list(request.kept) or None}
     earlier = None if spec.fresh else folder.earlier(inputs)
     with ExitStack() as stack:
-        opened = stack.enter_context(open_judge(replace(spec.judge_config(), python=python), cancel))
-        if suites.runner is PYTEST:
-            require_pytest(opened.context.interpreter)
+        opened = stack.enter_context(open_judge(replace(spec.judge_config(), python=found.python), cancel))
         if opened.sandbox.notice is not None:
             note(opened.sandbox.notice)
         describer = None
@@ -64,26 +71,49 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
             note(destination(model))
             describer = stack.enter_context(closing(Describer(model, listener, cancel)))
 
-        remember_commits(log.key, _origin(request, suites.runner, files.own, python))
-        verifier = CommitVerifier(opened.context, opened.tasks.context.versions)
-        projects = Projects(request, log.key, suites, opened, verifier, cancel)
-        checked = None if earlier is None else folder.checked()
-        newest = try_newest(projects, files, listener, repeats=REPEATS if checked is None else 0)
+        candidates = find_candidates(log, entries)
+        for line in _first_notes(request, found, head.own, candidates):
+            note(line)
+        _remember(request, log.key, found, head.own)
+        projects = [_projects(request, log.key, suites, opened, cancel) for suites in found.usable]
+        testers = Testers(projects, [runner for runner, _ in found.unusable], head, listener)
+        first = testers.start(candidates.test_files)
+        if candidates.test_files and earlier is None:
+            note(candidates.time_note(first.newest.cpu_s, spec.limit))
 
+        checked = None if earlier is None else folder.checked()
         stack.enter_context(folder.opened(Manifest(inputs=inputs), None, is_new=earlier is None))
-        versions = installed_versions(projects, files.own)
+        versions = {name: version for one in projects for name, version in installed_versions(one, head.own).items()}
         if earlier is not None:
             note(f"resuming the set in {spec.output}; --fresh makes it again")
+            folder.forget(Reason.OTHER_TESTS)  # their runner may work by now
             stored = earlier.inputs.get("packages", versions) if checked is None else checked.packages
-            check_again(folder, projects, stored, versions, listener)
-        folder.flaky_tests |= {*newest.flaky, *(checked.flaky_tests if checked else ())}
+            check_again(folder, first.projects, stored, versions, listener)
+        folder.flaky_tests.update(checked.flaky_tests if checked else ())
         folder.note_checked(Checked(packages=versions, flaky_tests=sorted(folder.flaky_tests)))
         with store_errors(folder.path):
             (folder.path / OBJECTS).mkdir(exist_ok=True)
-        maker = TaskMaker(log, trees, projects, newest, Objects(folder.path / OBJECTS), describer)
+        maker = TaskMaker(log, trees, request, testers, head.own, Objects(folder.path / OBJECTS), describer)
         filling = _Filling(folder, maker, entries)
-        filling.fill(listener)
+        filling.fill(listener, cancel)
+        testers.note_untried()
         return folder, len(filling.waiting)
+
+
+def _first_notes(request: SetRequest, found: Recognised, head: Tree, candidates: Candidates) -> Iterator[str]:
+    """What is known before any test has run."""
+    yield candidates.note()
+    if found.python is not None and (line := request.python_note()) is not None:
+        yield line
+    yield from (not_run_note(runner, head, why) for runner, why in found.unusable)
+
+
+def _projects(request: SetRequest, key: str, suites: Suites, opened: OpenJudge, cancel: threading.Event) -> Projects:
+    arguments = opened.context, opened.tasks.context.versions
+    verifier = CommitVerifier(*arguments)
+    is_incremental = suites.build_directories and opened.sandbox.tier is Tier.STRICT and speedups_enabled()
+    quick = IncrementalVerifier(*arguments) if is_incremental else verifier
+    return Projects(request, key, suites, opened, verifier, quick, cancel)
 
 
 def _history(request: SetRequest, listener: Listener) -> tuple[Log, list[Entry]]:
@@ -91,7 +121,7 @@ def _history(request: SetRequest, listener: Listener) -> tuple[Log, list[Entry]]
     if not request.history.tracked:
         why = request.history.refusal or f"git tracks no file in {request.typed}; name a clone"
         raise UserError(f"tasks are made from commits, but {why}")
-    log, since = Log(request.root), request.spec.selection().since
+    log, since = Log(request.root, request.kept), request.spec.selection().since
     if request.history.is_shallow:
         shallow = f"{request.typed} is a shallow clone with {pluralise(len(log.entries), 'commit')}"
         if len(log.entries) == 1:
@@ -103,49 +133,26 @@ def _history(request: SetRequest, listener: Listener) -> tuple[Log, list[Entry]]
     return log, entries
 
 
-def _suites(request: SetRequest, newest: Tree) -> Suites:
-    if request.spec.test is None and "package.json" in newest.files:
-        _refuse_runner_above(request)
-    suites = Suites(request, newest)
-    needs_packages = suites.runner.manifest == "package.json" and suites.runner.name != NODE_TEST
-    if needs_packages and not any(ECOSYSTEMS["node"].locate(request.root, newest)):
-        raise UserError(f"{request.typed} has no node_modules; install its packages, for example with npm ci")
-    return suites
-
-
-def _refuse_runner_above(request: SetRequest) -> None:
-    """Refuse a package of a workspace whose test runner is installed further up, where a task's tree does not reach."""
-    programs = [f"node_modules/.bin/{name}" for name in ("vitest", "jest", "mocha")]
-    directories = (request.root, *request.history.directories_above())
-    top = next((one for one in directories if any((one / program).exists() for program in programs)), request.root)
-    if top != request.root and request.python is None:
-        advice = f"name that directory, and add --tests {quote_path(str(request.root.relative_to(top)))}"
-        raise UserError(f"the test runner of {request.typed} is installed in {quote_path(str(top))}; {advice}")
-
-
-def _environment(request: SetRequest, runner: Runner, newest: Tree) -> str | None:
-    """The path of the Python environment in which the tests run; ``None`` if they need none."""
-    if runner is PYTEST:
-        return os.path.abspath(request.required_python())
-    may_need_one = request.spec.python is not None or (request.spec.test and count_test_files(PYTEST, newest))
-    return os.path.abspath(request.python) if may_need_one and request.python is not None else None
-
-
-def _origin(request: SetRequest, runner: Runner, newest: Tree, python: str | None) -> CommitOrigin:
-    """Where the dependencies are installed, and how those of the newest commit are compiled once for all tasks."""
-    installed, own_names = {}, {}
-    setup: list[str] = []
-    setup_files: dict[str, str] = {}
-    for name in runner.ecosystems:
-        ecosystem = ECOSYSTEMS[name]
-        installed[name] = list(map(str, ecosystem.locate(request.root, newest)))
-        own_names[name] = ecosystem.own_names(newest)
-        if (prebuild := ecosystem.prebuild(newest)).line:
-            packages = installed_packages(name, str(request.root), installed[name], frozenset())
-            setup += [*packages.linking, prebuild.line]
-            setup_files |= prebuild.files
+def _remember(request: SetRequest, key: str, found: Recognised, newest: Tree) -> None:
+    """Store where the dependencies are installed, and how those of the newest commit are compiled for all tasks."""
+    # Another set of this repository may use a suite that this one leaves out.
+    origin = commit_origin(key) or CommitOrigin(None, [], {}, {}, "", {})
+    for runner in (suites.runner for suites in found.usable):
+        setup: list[str] = []
+        setup_files: dict[str, str] = {}
+        for name in runner.ecosystems:
+            ecosystem = ECOSYSTEMS[name]
+            origin.installed[name] = list(map(str, ecosystem.locate(request.root, newest)))
+            origin.own_names[name] = ecosystem.own_names(newest)
+            if (prebuild := ecosystem.prebuild(newest)).line:
+                packages = installed_packages(name, str(request.root), origin.installed[name], frozenset())
+                setup += [*packages.linking, prebuild.line]
+                setup_files |= prebuild.files
+        origin.setups[setup_key(runner.ecosystems)] = linking_script(setup), setup_files
     folders = [str(request.root), str(request.output)]
-    return CommitOrigin(python, folders, installed, own_names, linking_script(setup), setup_files)
+    remember_commits(key, replace(origin, python=found.python or origin.python, folders=folders))
+    if request.variables:
+        remember_variables(key, request.variables)
 
 
 class _Filling:
@@ -164,17 +171,17 @@ class _Filling:
             if id_of(entry) in decided:
                 self._note_branch(entry, folder.left_out.get(id_of(entry)))
 
-    def fill(self, listener: Listener) -> None:
+    def fill(self, listener: Listener, cancel: threading.Event) -> None:
         """Try commits until none is waiting, or until the set has as many tasks as the limit allows."""
         folder, maker, total = self._folder, self._maker, len(self.waiting)
-        spec = maker.projects.request.spec
+        spec = maker.request.spec
         limit = len(folder.problems) + total if spec.limit is None else spec.limit
         running = deque[Future[Screened | LeftOut]]()
         pool = ThreadPoolExecutor(spec.worker_count, "screening")
         try:
             while True:
                 while self.waiting and len(running) < min(2 * spec.worker_count, limit - len(folder.problems)):
-                    if maker.projects.cancel.is_set():
+                    if cancel.is_set():
                         raise Cancelled("stopped")
                     draft = self._draft(self.waiting.popleft())
                     if isinstance(draft, LeftOut):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import difflib
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
@@ -12,6 +12,8 @@ from halo_forge.languages import NAMES, Language
 from halo_forge.problems.projects.commits import differing
 from halo_forge.project import Roles, Tree, comes_with_tests, is_test_file
 from halo_forge.tasks.commit import inline_tests
+from halo_forge.tasks.project import own_tests
+from halo_forge.verifiers.joining import braces
 
 _NO_SOURCE = re.compile(r"(?:^|/)\.|^docs?/|\.(?:md|mdx|rst|adoc)$|(?:^|/)[A-Z-]+(?:\.txt)?$")
 _EXTENSIONS = NAMES | {
@@ -20,6 +22,21 @@ _EXTENSIONS = NAMES | {
     **dict.fromkeys(("hh", "ipp", "inl"), Language.CPP),
 }
 _DECLARES = re.compile(r"(?:^|/)(?:pom\.xml|CMakeLists\.txt|\.[^/]*)$|\.(?:cmake|gradle|gradle\.kts)$")
+_PYTHON_STRINGS = (r"#[^\n]*", r'"""(?:[^\\]|\\.)*?"""', r"'''(?:[^\\]|\\.)*?'''", r'"(?:[^"\\\n]|\\.)*"')
+LEXERS: Mapping[Language | None, braces.Lexer] = {
+    Language.PYTHON: braces.Lexer(*_PYTHON_STRINGS, r"'(?:[^'\\\n]|\\.)*'"),
+    Language.GO: braces.GO,
+    Language.RUST: braces.VALID_RUST,
+    **dict.fromkeys((Language.JAVASCRIPT, Language.TYPESCRIPT), braces.JAVASCRIPT),
+    **dict.fromkeys((Language.C, Language.CPP), braces.C_FAMILY),
+    **dict.fromkeys((Language.CSHARP, Language.JAVA, Language.PHP), braces.JAVA),
+}
+_COMMENT = re.compile(r"/\*|//(?!go:)")  # go:embed and go:build are code
+_COPYRIGHT = re.compile(r"copyright|©", re.IGNORECASE)
+_NAMES_A_VERSION = re.compile(r"version|^\s*FROM |^\s*image:", re.IGNORECASE)
+_ONLY_SETS_A_VERSION = re.compile(r"""[^<>()]*[=: ]\s*["']?v?\d+(?:\.\d+)+[\w.+-]*["']?[,;]?\s*""")  # VERSION = "1.2"
+_LONGEST_LINE = 200  # characters; a longer one may be a whole minified program
+_NUMBERS = re.compile(r"\d+(?:[.-]\d+)*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +51,10 @@ class Edit:
         """The lines that are new. A line that is only moved or indented is not."""
         old = {line.strip() for line in self.before.split("\n")}
         return [line for line in self.after.split("\n") if line.strip() not in old]
+
+    def changes_behaviour(self) -> bool:
+        """Whether it changes more than comments, the years of a copyright, and lines that set a version."""
+        return _essence(self.path, self.before) != _essence(self.path, self.after)
 
     def patch(self) -> str:
         """The edit as a patch, for a file that exists before and after it."""
@@ -84,6 +105,17 @@ class Change:
             roles=roles,
         )
 
+    @property
+    def changes_only_test_files(self) -> bool:
+        """Whether no helper and no data has changed, on which other tests could depend."""
+        return all(own_tests.defines_tests(edit.after) for edit in self.tests)
+
+    def with_manifests_of(self, other: Tree, manifests: Iterable[str]) -> Change:
+        """The change in whose trees these files are as `other` has them."""
+        paths = list(manifests)
+        before, tested, after = (_with_files(tree, other, paths) for tree in (self.before, self.tested, self.after))
+        return replace(self, before=before, tested=tested, after=after)
+
     def with_inline_tests(self) -> Change:
         """The change in which `tested` also has the new tests that stand in source files."""
         files = dict(self.tested.files)
@@ -119,6 +151,26 @@ def language_of(path: str) -> Language | None:
 def text_of(tree: Tree, path: str) -> str:
     """The text of a file; empty if the tree lacks it."""
     return tree.files.get(path, b"").decode(errors="surrogateescape")
+
+
+def _essence(path: str, text: str) -> list[str]:
+    """The lines of a file that can change what it does."""
+    language = language_of(path)
+    if (lexer := LEXERS.get(language)) is not None:
+        code, position = [], 0
+        for found in lexer.literals(text):
+            if _COMMENT.match(found[0]) or (language is Language.PYTHON and found[0].startswith("#")):
+                code.append(text[position : found.start()])
+                position = found.end()
+        text = "".join([*code, text[position:]])
+    lines = [line.rstrip() for line in text.split("\n") if line.strip()]
+    return [_NUMBERS.sub("", line) if _has_only_dated_numbers(line) else line for line in lines]
+
+
+def _has_only_dated_numbers(line: str) -> bool:
+    if len(line) > _LONGEST_LINE:
+        return False
+    return bool(_COPYRIGHT.search(line) or (_NAMES_A_VERSION.search(line) and _ONLY_SETS_A_VERSION.fullmatch(line)))
 
 
 def _with_files(tree: Tree, other: Tree, paths: Iterable[str]) -> Tree:

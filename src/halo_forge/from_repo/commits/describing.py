@@ -8,11 +8,10 @@ import threading
 from collections.abc import Iterable, Sequence
 from typing import cast
 
-from halo_forge._util.text import without_spaces
 from halo_forge.errors import Cancelled, ModelError, quote
 from halo_forge.events import Listener
 from halo_forge.from_repo.commits.change import Change, Edit
-from halo_forge.from_repo.commits.definitions import definitions
+from halo_forge.from_repo.commits.quoting import Quotes
 from halo_forge.from_repo.screening import LeftOut, Reason
 from halo_forge.models.base import Engine, SamplingSettings
 from halo_forge.models.messages import Message, Prompt, Reply, Request, encodable
@@ -43,8 +42,6 @@ _SETTINGS = SamplingSettings(max_tokens=8192, needs_chat="--describe")  # with r
 _LONGEST_PROMPT = 60_000  # characters
 _MOST_NAMED, _LONGEST_NAME = 40, 150  # of the failing tests
 _CONTEXT_LINES = 8
-_SHORTEST_QUOTE = 24  # characters without white space; a shorter line may occur by chance
-_NO_CODE = re.compile(r"""\s*(?:[#*"'`]|/[/*])|[\w\s,.;:'`-]*$""")  # a comment, a text or prose
 
 
 class Describer:
@@ -79,7 +76,7 @@ class Describer:
                 return LeftOut(id=name, reason=Reason.NOT_DESCRIBED, detail=f"it replied {quote(reply.text)}")
             if kind == "reject":
                 return LeftOut(id=name, reason=Reason.REJECTED, detail=text.strip())
-            if (line := quoted_line(text, change)) is None:
+            if (line := Quotes(change).first_in(text)) is None:
                 return str(text).strip()
             messages += [Message("assistant", reply.text), Message("user", encodable(_QUOTES.format(line=line)))]
         return LeftOut(id=name, reason=Reason.NOT_DESCRIBED, detail=f"it quotes the change: {line}")
@@ -118,20 +115,6 @@ def describing_prompt(change: Change, message: str, failing: Sequence[str]) -> s
         "failing_tests": "\n".join([*(name[:_LONGEST_NAME] for name in failing[:_MOST_NAMED]), *more]),
     }
     return "\n\n".join([*(f"<{tag}>\n{text}\n</{tag}>" for tag, text in parts.items()), _INSTRUCTIONS])
-
-
-def quoted_line(description: str, change: Change) -> str | None:
-    """A line of the change's code that a description repeats. Signatures, texts and what the tests have may be."""
-    told = without_spaces(description)
-    allowed = without_spaces("".join(edit.after for edit in change.tests))
-    for edit in change.source:
-        signatures = [without_spaces(one.signature) for one in definitions(edit.path, edit.after)]
-        for line in edit.added_lines():
-            code = without_spaces(line).rstrip("{:;,")
-            is_quoted = len(code) >= _SHORTEST_QUOTE and code in told and not _NO_CODE.match(line)
-            if is_quoted and code not in allowed and not any(code in signature for signature in signatures):
-                return line.strip()
-    return None
 
 
 def _diff(edits: Iterable[Edit]) -> str:

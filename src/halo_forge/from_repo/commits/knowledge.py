@@ -16,24 +16,15 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 
 from halo_forge.answers.code_blocks import whole_files
-from halo_forge.from_repo.commits.change import Change, Edit, is_source, language_of, text_of
+from halo_forge.from_repo.commits.change import LEXERS, Change, Edit, is_source, language_of, text_of
 from halo_forge.from_repo.commits.definitions import WORD, Definition, definitions
 from halo_forge.from_repo.commits.roles import is_build_file
 from halo_forge.from_repo.commits.standard_names import standard_names
 from halo_forge.languages import Language
 from halo_forge.project import Tree
 from halo_forge.tasks.commit import inline_tests
-from halo_forge.verifiers.joining import braces
 
-_PYTHON_STRINGS = (r"#[^\n]*", r'"""(?:[^\\]|\\.)*?"""', r"'''(?:[^\\]|\\.)*?'''", r'"(?:[^"\\\n]|\\.)*"')
-_LEXERS: Mapping[Language | None, braces.Lexer] = {
-    Language.PYTHON: braces.Lexer(*_PYTHON_STRINGS, r"'(?:[^'\\\n]|\\.)*'"),
-    Language.GO: braces.GO,
-    Language.RUST: braces.VALID_RUST,
-    **dict.fromkeys((Language.JAVASCRIPT, Language.TYPESCRIPT), braces.JAVASCRIPT),
-    **dict.fromkeys((Language.C, Language.CPP), braces.C_FAMILY),
-    **dict.fromkeys((Language.CSHARP, Language.JAVA, Language.PHP), braces.JAVA),
-}
+DECLARED = "The hidden tests use these new or changed declarations. Their bodies and values are left out."
 # In these languages, a test can use only names that some file declares.
 _DECLARE_ALL_NAMES = (Language.C, Language.CPP, Language.CSHARP, Language.JAVA)
 _CONSTRUCTORS = frozenset({"__init__", "__new__", "constructor"})
@@ -69,12 +60,11 @@ def knowledge_of(change: Change, message: str, usage: str) -> Knowledge:
     in_new_tests = set(WORD.findall(new_tests))
     shown, private = _interface(change, message, in_new_tests)
     listings = whole_files({path: _listing(group) for path, group in shown.items()})
-    declared = "The hidden tests use these new or changed declarations. Their bodies and values are left out."
     ending = (
         f"Run the existing tests with {_command(usage)}. They have to keep passing, unless they contradict the "
         "description. Hidden tests will check your change."
     )
-    prompt = _prompt(change, message, [declared, listings, ending] if shown else [ending])
+    prompt = _prompt(change, message, [DECLARED, listings, ending] if shown else [ending])
 
     known = _Known(prompt, change.before)
     shared = {word for edit in change.source for word in _new_words(edit, change.after)} & in_new_tests
@@ -203,7 +193,7 @@ def _has_words(text: str, words: str) -> bool:
 def _new_words(edit: Edit, tree: Tree) -> set[str]:
     """The identifiers that the code of a file did not have before, apart from those of its language and libraries."""
     language = language_of(edit.path)
-    if (lexer := _LEXERS.get(language)) is None:
+    if (lexer := LEXERS.get(language)) is None:
         return set(WORD.findall(edit.after)) - set(WORD.findall(edit.before))
     before, after = (set(WORD.findall(lexer.mask_literals(text))) for text in (edit.before, edit.after))
     if language in _DECLARE_ALL_NAMES:
@@ -242,7 +232,7 @@ def _wording(string: str) -> tuple[str, ...]:
 
 def _new_strings(edit: Edit) -> Iterator[Span]:
     """The string literals that a file did not have before. In a file of another kind, each new line is one."""
-    lexer = _LEXERS.get(language_of(edit.path))
+    lexer = LEXERS.get(language_of(edit.path))
     strings = re.finditer(r".+", edit.after) if lexer is None else lexer.literals(edit.after)
     for found in strings:
         line = edit.after[edit.after.rfind("\n", 0, found.start()) + 1 : found.end()]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from pathlib import Path
@@ -49,8 +49,10 @@ class Log:
         key: identifies the repository and the directory in it, in every full clone.
     """
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, kept: Collection[str] = ()) -> None:
+        """The files `kept` count although they may be secret."""
         self._root = root
+        self._kept = kept
         self._by_hash: dict[str, Entry] = {}
         for line in git(root, "rev-list", "--topo-order", "--reverse", "--timestamp", "--parents", "HEAD").splitlines():
             time, name, *parents = line.decode().split()
@@ -71,7 +73,21 @@ class Log:
         """The plain files that a commit adds, changes or deletes, compared with its first parent."""
         fields = self._compare(entry, ["--raw", "-z"]).decode(errors="surrogateescape").split("\0")
         changes = zip(fields[::2], fields[1::2], strict=False)
-        return [path for modes, path in changes if _PLAIN_MODES.issuperset(modes[1:].split()[:2]) and is_kept(path)]
+        plain = (path for modes, path in changes if _PLAIN_MODES.issuperset(modes[1:].split()[:2]))
+        return [path for path in plain if is_kept(path) or path in self._kept]
+
+    def changed_by_each(self, entries: Sequence[Entry]) -> dict[str, list[str]]:
+        """The paths that each of many commits changes, by its hash. One call of git is far quicker than one each."""
+        pairs = "".join(f"{entry.hash} {entry.parents[0]}\n" for entry in entries).encode()
+        output = git(self._root, "diff-tree", "--stdin", "-r", "--relative", "--name-only", "-z", stdin=pairs)
+        changed: dict[str, list[str]] = {entry.hash: [] for entry in entries}
+        paths: list[str] = []
+        for field in output.decode(errors="surrogateescape").split("\0")[:-1]:
+            if field in changed:
+                paths = changed[field]
+            else:
+                paths.append(field)
+        return changed
 
     def patch(self, entry: Entry, paths: Sequence[str]) -> bytes:
         """What a commit does to these files, as a patch."""

@@ -5,14 +5,27 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from halo_forge.from_repo.commits.change import Edit, language_of, text_of
+from halo_forge.from_repo.commits.change import Change, Edit, language_of, text_of
 from halo_forge.from_repo.commits.definitions import WORD
+from halo_forge.from_repo.commits.quoting import Quotes
 from halo_forge.problems.projects.commits import differing
 from halo_forge.project import Tree, is_test_file
 
 _TRAILER = re.compile(r"^(?:[\w-]+-by|Change-Id|Reviewed-on|Cc):.*\n?|^-{5,}\s*\Z", re.I | re.M)
 _OF_A_MERGE = re.compile(r"\AMerge (?:pull request #\d+|(?:remote-tracking )?branch) .*|^See merge request .*", re.M)
 _NO_DESCRIPTION = re.compile(r"^\w+(?:\([^)]*\))?!?: |https?://\S+|(?i:clos|fix|resolv)\w* #\d+", re.M)
+_BOILERPLATE = re.compile(
+    r"<!--(?s:.*?)-->"
+    r"|^[ \t]*[-*] \[[ xX]\] .*(?:\n[ \t]+[^-*\s].*)*\n?"  # "- [x] I added tests"
+    r"|^\W*Generated (?:with|by) \[.*\n?",
+    re.M,
+)
+_OF_A_TEMPLATE = re.compile(  # a whole section, such as "## Checklist"
+    r"^#+ *(?:(?:PR |pull request )?check ?list|types? of changes?|screenshots?|how (?:has|was) this (?:been )?tested)"
+    r".*(?:\n(?!#+ ).*)*\n?",
+    re.I | re.M,
+)
+_EMPTY_HEADINGS = re.compile(r"^##+ .*\s*(?=^#{1,2} |\Z)", re.M)
 _FEWEST_WORDS = 3
 _NO_NEW_BEHAVIOUR = re.compile(r"(?:build|chore|ci|docs|perf|refactor|style|test)(?:\([^)]*\))?: ", re.I)
 _CHANGELOG = re.compile(
@@ -24,15 +37,24 @@ _NO_ENTRY = re.compile(r"""\s*(?:#|[-=~^]{3,}\s*$|["'][^"']+["']: (?:major|minor
 _LONGEST_ENTRY = 30  # lines; a longer one is that of a release
 
 
-def told_about(message: str, of_branch: Sequence[str], before: Tree, after: Tree) -> str:
+def told_about(message: str, of_branch: Sequence[str], change: Change) -> str:
     """The description of a commit with this message. For a merge, `of_branch` has the messages of its commits."""
     parts = [_without_trailers(_OF_A_MERGE.sub("", message))]
     for text in map(_without_trailers, of_branch):
         is_new = not any(text in part for part in parts)
         parts += [text] if is_new and not says_too_little(text) and not _OF_A_MERGE.match(text) else []
-    if entry := "\n".join(_changelog_entries(before, after)):
+    if entry := "\n".join(_changelog_entries(change.before, change.after)):
         parts.append(f"From the changelog:\n{entry}")
-    return "\n\n".join(filter(None, parts))
+    quotes = Quotes(change)
+    return "\n\n".join(filter(None, (_without_boilerplate(quotes.removed_from(part)) for part in parts)))
+
+
+def _without_boilerplate(text: str) -> str:
+    """A text without what a pull request's template has left in it, and without the headings that are empty then."""
+    # In a code block, such lines are examples.
+    pieces = text.split("```")
+    pieces[::2] = [_BOILERPLATE.sub("", _OF_A_TEMPLATE.sub("", piece)) for piece in pieces[::2]]
+    return re.sub(r"\n\s*\n", "\n\n", _EMPTY_HEADINGS.sub("", "```".join(pieces))).strip()
 
 
 def says_too_little(message: str) -> bool:

@@ -1,43 +1,34 @@
-"""Runs the tests of the newest commit. If none passes, it says what the output shows that the sandbox lacks."""
+"""Runs the tests of the newest commit. If none passes, it says why, with the help of `lacks`."""
 
 from __future__ import annotations
 
-import os
-import re
-import shlex
-import shutil
+import threading
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
 from functools import partial
-from importlib.metadata import distributions
 from pathlib import Path
 
+import psutil
+
 from halo_forge._util.cache import cache_path
-from halo_forge._util.text import NO_NETWORK
-from halo_forge.dependencies.installed import ECOSYSTEMS
-from halo_forge.errors import UserError, pluralise, quote, quote_path
+from halo_forge.errors import UserError, pluralise, quote_path
 from halo_forge.events import Listener, Note, Waiting
-from halo_forge.from_repo.commits import builds
 from halo_forge.from_repo.commits.change import is_source
+from halo_forge.from_repo.commits.lacks import build_advice, what_lacks, withheld
 from halo_forge.from_repo.commits.projects import Projects
-from halo_forge.from_repo.commits.runners import PYTEST
 from halo_forge.from_repo.commits.suites import Commands
-from halo_forge.from_repo.commits.trees import NOT_CHECKED_OUT, CommitFiles
-from halo_forge.from_repo.commits.trials import Trial, best_trial, in_only_some, with_status
-from halo_forge.project import Roles, Tree
+from halo_forge.from_repo.commits.trees import CommitFiles
+from halo_forge.from_repo.commits.trials import Trial, best_trial
+from halo_forge.languages import Language
+from halo_forge.project import Roles
 from halo_forge.store.files import atomic_write, store_errors
-from halo_forge.tasks.project.expected import expected_from
-from halo_forge.tasks.project.messages import missing_names
 from halo_forge.tasks.project.reports import Status
 from halo_forge.types import Problem
 
-REPEATS = 3  # a test that passes by chance would fail right answers
 _MOST_SUITES = 3  # that are tried until one works
 _SHOWN_LINES = 12
-_NOT_IN_CACHE = re.compile(r"disabled by GOPROXY=off|in offline mode|--offline was specified|FULLY_DISCONNECTED")
-_DENIED = re.compile(r"Permission denied|EACCES")
-_PATH = re.compile(r"[\w.@+-]+(?:/[\w.@+-]+)*\.\w+")
-_MOST_READ = 200_000  # characters of an output
+_WAITING_S, _WAITING_SHARE = 40, 0.25  # tests that use less of a CPU for so long mostly wait
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,17 +37,17 @@ class Newest:
 
     Attributes:
         commands: the way in which most of them passed.
-        passing, failing: the names of the tests in the first run.
-        flaky: those of `passing` that failed, or were lost in a crash, when they were repeated.
+        passing, failing: the names of the tests.
+        cpu_s: the CPU time of building and running them.
     """
 
     commands: Commands
     passing: frozenset[str]
     failing: frozenset[str]
-    flaky: frozenset[str]
+    cpu_s: float
 
 
-def try_newest(projects: Projects, files: CommitFiles, listener: Listener, *, repeats: int) -> Newest:
+def try_newest(projects: Projects, files: CommitFiles, listener: Listener) -> Newest:
     """Compile the dependencies, and run the tests of the largest suite that works.
 
     Raises:
@@ -72,27 +63,53 @@ def try_newest(projects: Projects, files: CommitFiles, listener: Listener, *, re
         listener(Waiting("preparing the dependencies"))
         projects.prepare(problems[0])
         listener(Waiting(f"running the tests with {suites.runner.name}"))
-        run = partial(projects.verifier.run_tests, changed={})
-        tried += zip(ways, best_trial(run, [(one, None) for one in problems], repeats, set())[1], strict=False)
+        run = partial(projects.quick_verifier.run_tests, changed={})
+        with _noting_a_wait(listener):
+            tried += zip(ways, best_trial(run, [(one, None) for one in problems], 0, set())[1], strict=False)
         if any(trial.names(Status.PASSED) for _, trial in tried):
             break
     if not tried:
         raise UserError(f"--tests selects no tests of {suites.runner.name}; name a directory that has some")
 
     commands, trial = max(tried, key=lambda pair: len(pair[1].names(Status.PASSED)))
-    log = _keep_output(projects.key, tried)
+    log = _keep_output((projects.key, suites.runner.name), tried)
     if not (passing := trial.names(Status.PASSED)):
         # The last way builds the most, but Python's last way is that without its build.
-        trial = tried[0 if suites.runner is PYTEST else -1][1]
+        trial = tried[0 if suites.runner.language is Language.PYTHON else -1][1]
         raise _failure(projects, files, trial, log, listener)
+    trial = replace(trial, cpu_s=trial.cpu_s + projects.reused_build_s)
     for line in _notes(projects, files, commands, trial, log):
         listener(Note(f"note: {line}"))
-    expected = expected_from((), trial.first.tests)
-    failed_again = frozenset[str]().union(*(with_status(Status.FAILED, expected, again) for again in trial.repeats))
-    # A test that every repetition lacks has the time in its name.
-    failed_again |= in_only_some([with_status(Status.MISSING, expected, again) for again in trial.repeats])
-    failing = trial.names(Status.FAILED)
-    return Newest(commands, passing, failing, (passing - failing) & failed_again)
+    return Newest(commands, passing, trial.names(Status.FAILED), trial.cpu_s)
+
+
+@contextmanager
+def _noting_a_wait(listener: Listener) -> Iterator[None]:
+    """Tell the user if the tests mostly wait. They are not stopped, because some suites sleep on purpose."""
+    before_s = _cpu_s_of_children()
+
+    def look() -> None:
+        if _cpu_s_of_children() - before_s < _WAITING_SHARE * _WAITING_S:
+            advice = "if they wait for one of those, press Ctrl-C, and choose other tests with --tests"
+            lacks = "the sandbox has no network, and halo-forge starts no database or other server"
+            listener(Note(f"note: the tests have hardly used a CPU for {_WAITING_S} s; {lacks}; {advice}"))
+
+    timer = threading.Timer(_WAITING_S, look)
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+
+
+def _cpu_s_of_children() -> float:
+    """The CPU time of all that this process has started, also of what has ended."""
+    own = psutil.Process()
+    total_s = sum(own.cpu_times()[2:4])
+    for process in own.children(recursive=True):
+        with suppress(psutil.Error):
+            total_s += sum(process.cpu_times()[:4])
+    return total_s
 
 
 def _notes(projects: Projects, files: CommitFiles, commands: Commands, trial: Trial, log: Path) -> Iterator[str]:
@@ -100,25 +117,28 @@ def _notes(projects: Projects, files: CommitFiles, commands: Commands, trial: Tr
     passed = sum(test.status is Status.PASSED for test in tests)
     where = "".join(f" in {quote_path(directory)}" for directory in commands.directories if directory)
     counts = f"{passed} of {pluralise(len(tests), 'test')}{where}"
-    yield f"{counts} of the newest commit passed in the sandbox, in {trial.cpu_s:.1f} CPU seconds"
+    runner = projects.suites.runner.name
+    yield f"{counts} of the newest commit passed in the sandbox, with {runner}, in {trial.cpu_s:.1f} CPU seconds"
     if trial.names(Status.FAILED):
         yield "; ".join(
-            [f"no task uses the failing ones, whose output is in {log}", *_lacks(projects, files, trial)][:2]
+            [f"no task uses the failing ones, whose output is in {log}", *what_lacks(projects, files, trial)][:2]
         )
-    if commands.build is None and (advice := _build_advice(projects, files.own)):
+        yield withheld(projects, files)
+    if commands.build is None and (advice := build_advice(projects, files.own)):
         yield f"the compiled extensions are not built, so commits that change them make no tasks; {advice}"
 
 
 def _failure(projects: Projects, files: CommitFiles, trial: Trial, log: Path, listener: Listener) -> UserError:
     if lines := [line[:200] for line in trial.output().split("\n") if line.strip()][-_SHOWN_LINES:]:
         listener(Note("\n".join([f"{projects.suites.runner.name} ended with:", *(f"  {line}" for line in lines)])))
+    listener(Note(f"note: {withheld(projects, files)}"))
     cause = trial.why_no_test_passes().partition("\n")[0].rstrip(".")
     advice = "choose a part of the tests with --tests" if trial.is_cut or trial.first.execution.killed_by else None
-    advice = advice or next(_lacks(projects, files, trial), "give another command with --test")
+    advice = advice or next(what_lacks(projects, files, trial), "give another command with --test")
     return UserError(f"no test of the newest commit passes in the sandbox: {cause}; {advice} (whole output: {log})")
 
 
-def _keep_output(key: str, tried: Sequence[tuple[Commands, Trial]]) -> Path:
+def _keep_output(key: object, tried: Sequence[tuple[Commands, Trial]]) -> Path:
     """Write the commands and their output to a file in the cache, because the set's folder may not exist."""
     file = cache_path("repositories", ("output", key)).with_suffix(".log")
     parts = []
@@ -129,45 +149,3 @@ def _keep_output(key: str, tried: Sequence[tuple[Commands, Trial]]) -> Path:
         file.parent.mkdir(parents=True, exist_ok=True)
         atomic_write(file, ["\n\n".join(parts).encode(errors="replace")])
     return file
-
-
-def _lacks(projects: Projects, files: CommitFiles, trial: Trial) -> Iterator[str]:
-    """What the sandbox lacks, as far as the output of a failure names it, each with its remedy."""
-    output, root = f"{trial.output()}\n{trial.first.report}"[:_MOST_READ], projects.request.root
-    missing = sorted(missing_names(output))
-    for path, why in files.lacking.items():
-        if re.search(rf"(?<![\w-]){re.escape(Path(path).name)}(?![\w-])", output):
-            yield f"{quote_path(path)} {why}"
-    if not trial.first.built and (advice := _build_advice(projects, files.own)):
-        yield advice
-    own = {name for one in projects.suites.runner.ecosystems for name in ECOSYSTEMS[one].own_names(files.own)}
-    if not own.isdisjoint(missing):
-        yield "the tests need a built or installed copy of this project, which is hidden because it has the fixes"
-    for path in dict.fromkeys(map(os.path.normpath, _PATH.findall(output))):
-        is_installed = not {"node_modules", "site-packages", ".."}.isdisjoint(path.split("/"))
-        if path not in files.tree.files and not is_installed and os.path.isfile(root / path) and trial.first.built:
-            yield f"git does not track {quote_path(path)}, so no task has it; make it in a command of --test"
-    if os.geteuid() == 0 and (denied := _DENIED.search(output)):
-        yield f"the sandbox of root runs as another user, and it says {denied[0]!r}; make the packages readable for all"
-    if _NOT_IN_CACHE.search(output):
-        yield "the package manager's cache lacks a package, and nothing is downloaded; run the tests once in the clone"
-    if NO_NETWORK.search(output):
-        yield "the tests use a network, and the sandbox has none"
-    for name in missing:
-        if "/" not in name and (program := shutil.which(name)) is not None and f"{name}: " in output:
-            yield f"the sandbox does not show {quote_path(program)}; install {name} below /usr"
-        else:
-            yield f"{quote(name)} is missing; install the dependencies of the tests"
-    yield from (f"{quote_path(path)} {why}" for path, why in files.lacking.items() if why == NOT_CHECKED_OUT)
-
-
-def _build_advice(projects: Projects, tree: Tree) -> str | None:
-    """How to install what building the extensions of a Python project lacks; ``None`` if it lacks nothing."""
-    python = projects.judge.context.python
-    if python is None or projects.suites.runner is not PYTEST or builds.extension_build(tree, ".") is None:
-        return None
-    # `packages` leaves out the installers.
-    tools = {one.name: one.version for one in distributions(name="setuptools", path=list(python.directories))}
-    if not (missing := builds.missing_build_requirements(tree, {**tools, **(python.packages or {})})):
-        return None
-    return f"building the project needs more in its environment, so run there: pip install {shlex.join(missing)}"

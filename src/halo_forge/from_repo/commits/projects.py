@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 
 from halo_forge.errors import Cancelled, ToolchainError, UserError
 from halo_forge.from_repo.commits.change import language_of
+from halo_forge.from_repo.commits.incremental import IncrementalVerifier
 from halo_forge.from_repo.commits.suites import Commands, Suites
 from halo_forge.from_repo.files import import_roots
 from halo_forge.from_repo.request import SetRequest
@@ -25,24 +26,40 @@ _GENERATED = ("_version.py", "version.py", "__version__.py")
 
 @dataclass(frozen=True, slots=True)
 class Projects:
-    """Safe to use from several threads at once. `key` is that of `Commit.origin`."""
+    """The projects of the commits that one runner tests. Safe to use from several threads at once.
+
+    Attributes:
+        key: that of `Commit.origin`.
+        verifier: runs tests as they are run for an answer.
+        quick_verifier: gives the same results for the real trees, but may reuse an earlier build.
+    """
 
     request: SetRequest
     key: str
     suites: Suites
     judge: OpenJudge
     verifier: CommitVerifier
+    quick_verifier: CommitVerifier
     cancel: threading.Event
+
+    @property
+    def reused_build_s(self) -> float:
+        """The CPU time that a run of `quick_verifier` saves, and that an answer needs."""
+        return self.quick_verifier.clean_build_s if isinstance(self.quick_verifier, IncrementalVerifier) else 0.0
 
     def of(self, before: Tree, tested: Tree, after: Tree, commands: Commands, roles: Roles) -> Project:
         """The project with these trees, without expected tests."""
         commit = Commit(self.key, self.suites.runner.ecosystems, self.roots(after), roles=roles)
+        commit = replace(commit, variables=tuple(sorted(self.request.variables)))
         return replace(commit_project(before, tested, after, commands.test, commit), build=commands.build)
 
     def roots(self, tree: Tree) -> tuple[str, ...]:
         """The directories from which Python imports the project; none if the tests need no Python."""
-        python = self.judge.context.python
-        return () if python is None else import_roots(self.request.root, tree, python)
+        python, runner, spec = self.judge.context.python, self.suites.runner, self.request.spec
+        if python is None or (runner.language is not Language.PYTHON and spec.python is None and spec.test is None):
+            return ()
+        roots = import_roots(self.request.root, tree, python)
+        return tuple(dict.fromkeys([*roots[:-1], *filter(None, [runner.directory]), roots[-1]]))
 
     def language(self, paths: Iterable[str]) -> Language:
         """The language of most of these files, if the runner can test it. A run needs the tools of this language."""

@@ -1,7 +1,8 @@
 """Tells the files that belong to a project from those that come with its tests, where their names would mislead.
 
 The evidence is what the project's code imports or names, what its tests name, and which files define tests. In doubt,
-a file that a commit changes is supplied: that can make a task easier or cost it, but can't fail a right answer.
+a file that a commit changes is supplied. But what the project ships never is, because a right answer may need its own
+version of it.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from pathlib import PurePosixPath
 
 from halo_forge.from_repo.commits.change import is_documentation, language_of
 from halo_forge.languages import Language
-from halo_forge.project import Roles, Tree, comes_with_tests, is_test_file
+from halo_forge.project import Roles, Tree, comes_with_tests, is_below, is_test_file
 from halo_forge.tasks.commit import inline_tests
 
 _DEFINES_TESTS = re.compile(
@@ -37,6 +38,11 @@ _DATA = re.compile(
     r"\.(?:json[l5c]?|ya?ml|toml|xml|[ct]sv|txt|ini|html?|svg|png|jpe?g|gif|pdf|bin|dat|gz|zip|log|pem|npy"
     r"|golden|out|output|input|expected|std(?:err|out))$|(?i:(?:^|/)(?:test[-_]?(?:data|cases|files)|golden|snapshots)/)"
 )
+# Frameworks find these by the name of their directory.
+_SHIPPED = re.compile(r"(?:^|/)(?:templates|jinja2|views|layouts|partials|static|public|locales?|i18n|translations)/")
+_FOR_TESTS = re.compile(r"(?i:(?:^|/)(?:test[^/]*|golden|snapshots|expected|examples?)/)|\.(?:golden|expected)$")
+_INCLUDES = re.compile(r"\.(?:html?|xml|txt|svg)$")  # a template that may include others
+_GO_EMBED = re.compile(rb"^\s*//go:embed (.+)", re.M)  # "//go:embed pages/*.html static"
 _MAY_HELP_TESTS = re.compile(r"(?i:(?:^|[/_.-])(?:(?:unit)?test|spec(?:/|s/)|mock|fake|stub))|^(?:examples?|docs\w*)/")
 _NAMED_LIKE_A_SPEC = re.compile(r"_spec\.(?:py|go|rs|java|[ch](?:c|pp)?)$")  # no runner of these languages collects it
 _NAME_IN_A_PATH = re.compile(rb"""(?:["'`/]|go:embed )([\w.@+-]+)(?=["'`/\n])""")
@@ -119,7 +125,7 @@ def _test_data(tree: Tree, others: Set[str], code: Set[str], tests: Set[str], ch
     in_tests = set[str]().union(*(_names_in(tree.files[path]) for path in tests if language_of(path)))
     with_code = {str(parent) for path in code for parent in PurePosixPath(path).parents}
     data = set()
-    for file in map(PurePosixPath, others):
+    for file in map(PurePosixPath, others - _shipped_data(tree, others, code, in_code)):
         directories = {parent.name for parent in file.parents if str(parent) not in with_code}
         is_changed = str(file) in changed
         if is_documentation(str(file)):
@@ -133,6 +139,25 @@ def _test_data(tree: Tree, others: Set[str], code: Set[str], tests: Set[str], ch
         if is_read:
             data.add(str(file))
     return data
+
+
+def _shipped_data(tree: Tree, others: Set[str], code: Set[str], in_code: Set[str]) -> set[str]:
+    """Those of the `others` that the project ships without naming them: by a convention, or through each other."""
+    embedded = tuple(
+        posixpath.normpath(posixpath.join(posixpath.dirname(path), pattern.strip('"`').removeprefix("all:")))
+        for path in code
+        if path.endswith(".go")
+        for line in _GO_EMBED.findall(tree.files[path])
+        for pattern in line.decode(errors="replace").split()
+    )
+    candidates = {path for path in others if not is_documentation(path) and not _FOR_TESTS.search(path)}
+    shipped = {path for path in candidates if _SHIPPED.search(path) or any(is_below(path, one) for one in embedded)}
+    including = [path for path in candidates if path in shipped or posixpath.basename(path) in in_code]
+    while including:
+        names = set[str]().union(*(_names_in(tree.files[path]) for path in including if _INCLUDES.search(path)))
+        including = [path for path in candidates - shipped if posixpath.basename(path) in names]
+        shipped.update(including)
+    return shipped
 
 
 @functools.lru_cache(maxsize=65536)

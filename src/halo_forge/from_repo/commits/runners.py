@@ -5,10 +5,17 @@ from __future__ import annotations
 import posixpath
 import re
 import shlex
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import PurePosixPath
 
+from halo_forge.from_repo.commits.change import Edit
 from halo_forge.languages import Language
+from halo_forge.tasks.project.command import WITH_REPORT
+from halo_forge.tasks.project.own_tests import split_tests
+
+_MOST_NAMED = 100  # tests on a command line; for more, their files are named
+_GOOGLETEST_SUITE = re.compile(r"^TEST(?:_[FP])?\(\s*(\w+)", re.MULTILINE)  # "TEST_F(Parser, Empty)"
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,13 +25,18 @@ class Runner:
     Attributes:
         language: that of a task whose changed files show none.
         command: runs the tests. An agent is told it.
-        reporting: the further arguments with which it runs all tests, and writes a report to ``$REPORT``.
+        reporting: the further arguments with which it runs all tests, and writes a report to ``$REPORT``. If
+            `writes_report` is false, a report is made from what the command does.
         test_files: a pattern of the paths that may have its tests.
         manifest: the file that marks the directory in which it is run; ``None`` if it needs none.
         has_packages: whether a directory below the top can have a manifest of its own, and is then tested by itself.
         ecosystems: the package managers whose installed packages it needs, as keys of `ECOSYSTEMS`.
         selection: gives the arguments that select the tests in some files or directories; ``None`` if it has none.
         everything: the arguments that select all tests.
+        directory: where a runner without a manifest is run.
+        is_compiled: whether its tests are repeated in the sandbox that has built them, because building takes long.
+        of_edits: gives further arguments that select only the tests which some edits change, as far as they show them.
+        by_name: gives the arguments that select some reported tests, given also the files of its directory.
     """
 
     name: str
@@ -37,6 +49,11 @@ class Runner:
     ecosystems: tuple[str, ...] = ()
     selection: Callable[[Sequence[str]], str] | None = shlex.join
     everything: str = ""
+    directory: str = ""
+    writes_report: bool = True
+    is_compiled: bool = False
+    of_edits: Callable[[Sequence[Edit]], str] | None = None
+    by_name: Callable[[Collection[str], Collection[str]], list[str]] | None = None
 
     def usage(self, paths: Sequence[str]) -> str:
         """The command for the tests in these files or directories, or for all."""
@@ -47,7 +64,21 @@ class Runner:
         """Like `usage`, with a report."""
         if self.name == NODE_TEST:  # it takes whatever follows a path for another one
             return f"{self.command} {self.reporting}{self.usage(paths).removeprefix(self.command)}"
-        return f"{self.usage(paths)} {self.reporting}".strip()
+        return self._with_report(self.usage(paths))
+
+    def test_of_edits(self, paths: Sequence[str], edits: Sequence[Edit]) -> str:
+        """Like `test`, for as few tests as have all that the `edits` change in the files `paths`."""
+        further = self.of_edits(edits) if self.of_edits is not None else ""
+        return self._with_report(f"{self.usage(paths)} {further}") if further else self.test(paths)
+
+    def test_by_name(self, names: Collection[str], files: Collection[str]) -> str | None:
+        """Like `test`, for some reported tests; ``None`` if they can't be selected."""
+        arguments = self.by_name(names, files) if self.by_name is not None else []
+        return self._with_report(f"{self.command} {shlex.join(arguments)}") if arguments else None
+
+    def _with_report(self, command: str) -> str:
+        whole = f"{command} {self.reporting}".strip()
+        return whole if self.writes_report else f"{WITH_REPORT} {shlex.quote(whole)}"
 
 
 def in_directory(directory: str, command: str) -> str:
@@ -57,6 +88,66 @@ def in_directory(directory: str, command: str) -> str:
 
 def _go_packages(paths: Sequence[str]) -> str:
     return shlex.join(dict.fromkeys(posixpath.dirname(one) if one.endswith(".go") else f"{one}/..." for one in paths))
+
+
+def changed_tests(edits: Sequence[Edit]) -> list[str]:
+    """The names or titles of the tests that these edits add or change."""
+    changed = []
+    for edit in edits:
+        old, new = split_tests(edit.before)[0], split_tests(edit.after)[0]
+        changed += [name for name, source in new.items() if source.strip() != old.get(name, "").strip()]
+    return changed
+
+
+def _go_tests(edits: Sequence[Edit]) -> str:
+    names = changed_tests(edits)
+    return shlex.join(["-run", f"^({'|'.join(names)})$"]) if names else ""
+
+
+def _ctest_tests(edits: Sequence[Edit]) -> str:
+    """CTest knows no files, but a test is usually named after its file or its suite. If none is, all are run."""
+    stems = {re.sub(r"^tests?_|_?(?:unit)?tests?$", "", PurePosixPath(edit.path).stem, flags=re.I) for edit in edits}
+    suites = {name for edit in edits for name in _GOOGLETEST_SUITE.findall(edit.after)}
+    if not (names := sorted(name for name in stems | suites if re.fullmatch(r"[\w-]+", name))):
+        return ""
+    pattern = shlex.quote("|".join(names))
+    is_known = f"ctest --test-dir {BUILD_DIRECTORY} -N -R {pattern} | grep -q 'Test *#'"
+    return f'-R "$({is_known} && echo {pattern} || echo .)"'
+
+
+def _pytest_ids(names: Collection[str], files: Collection[str]) -> list[str]:
+    """Turn the report's ``tests.test_a.TestB.test_c[1]`` into ``tests/test_a.py::TestB::test_c[1]``."""
+    ids: dict[str, str] = {}
+    for name in sorted(names):
+        dotted, bracket, parameters = name.partition("[")
+        parts = dotted.split(".")
+        for end in range(len(parts) - 1, 0, -1):
+            if (file := f"{'/'.join(parts[:end])}.py") in files:
+                # pytest refuses all ids if it does not know one, and odd parameters are changed in a report.
+                own = bracket + parameters if re.fullmatch(r"[\w./ -]*\]", parameters) else ""
+                ids["::".join([file, *parts[end:]]) + own] = file
+                break
+    return list(ids if len(ids) <= _MOST_NAMED else dict.fromkeys(ids.values()))
+
+
+def _unittest_names(names: Collection[str], files: Collection[str]) -> list[str]:
+    own = sorted(name for name in names if re.fullmatch(r"[\w.]+", name) and not name.startswith("unittest."))
+    return own if len(own) <= _MOST_NAMED else list(dict.fromkeys(name.rsplit(".", 2)[0] for name in own))
+
+
+def _module(path: str) -> str:
+    return posixpath.normpath(path).removesuffix(".py").replace("/", ".")
+
+
+def _django_labels(paths: Sequence[str]) -> str:
+    return shlex.join(_module(path) if path.endswith(".py") else posixpath.normpath(path) for path in paths)
+
+
+def _unittest_modules(paths: Sequence[str]) -> str:
+    """unittest's own discovery takes one directory, and names the tests otherwise if that is no package."""
+    modules = [shlex.quote(_module(path)) for path in paths if path.endswith(".py")]
+    directories = [posixpath.normpath(path) for path in paths if not path.endswith(".py")]
+    return " ".join([*modules, *(f"$(find {shlex.quote(one)} -name 'test*.py' | sort)" for one in directories)])
 
 
 def _maven_tests(paths: Sequence[str]) -> str:
@@ -80,9 +171,20 @@ PYTEST = Runner(
     command="python -m pytest",
     reporting='-q --maxfail=0 --continue-on-collection-errors --junitxml="$REPORT"',
     test_files=r"(?:^|/)(?:test_[^/]*|[^/]*_test|tests)\.py$",
+    by_name=_pytest_ids,
 )
+UNITTEST = Runner(
+    "unittest",
+    Language.PYTHON,
+    command="python -m unittest",
+    test_files=r"(?:^|/)test[^/]*\.py$",
+    selection=_unittest_modules,
+    writes_report=False,
+    by_name=_unittest_names,
+)
+DJANGO = replace(UNITTEST, name="Django", command="python manage.py test --noinput", selection=_django_labels)
 RUNNERS: Mapping[str, Runner] = {
-    "pytest": PYTEST,
+    "pytest": PYTEST,  # stands for all tests in Python; `python_runner` may take unittest or Django in its place
     "go": Runner(
         "go test",
         Language.GO,
@@ -94,6 +196,8 @@ RUNNERS: Mapping[str, Runner] = {
         ecosystems=("go",),
         selection=_go_packages,
         everything="./...",
+        is_compiled=True,
+        of_edits=_go_tests,
     ),
     "cargo": Runner(
         "cargo test",
@@ -105,6 +209,7 @@ RUNNERS: Mapping[str, Runner] = {
         ecosystems=("cargo",),
         selection=None,
         everything="--workspace",
+        is_compiled=True,
     ),
     "ctest": Runner(
         "CTest",
@@ -115,6 +220,8 @@ RUNNERS: Mapping[str, Runner] = {
         manifest="CMakeLists.txt",
         ecosystems=("cmake",),
         selection=None,
+        is_compiled=True,
+        of_edits=_ctest_tests,
     ),
     "maven": Runner(
         "Maven",
@@ -126,6 +233,7 @@ RUNNERS: Mapping[str, Runner] = {
         manifest="pom.xml",
         ecosystems=("maven",),
         selection=_maven_tests,
+        is_compiled=True,
     ),
     # A package's own script replaces the command of these; see `scripts`.
     "vitest": _javascript("vitest", "vitest run", '--coverage.enabled=false --reporter=junit --outputFile="$REPORT"'),

@@ -1,4 +1,4 @@
-"""Chooses a repository's runner, and the commands that build and test each commit.
+"""The commands with which one runner builds and tests each commit. `recognition` finds a repository's runners.
 
 A suite is the tests that one start of a runner runs: those of the whole project, of a Go module or of a JavaScript
 package. A commit is tested with the suites of the files that it changes.
@@ -9,17 +9,17 @@ from __future__ import annotations
 import posixpath
 import re
 import shlex
-from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import PurePosixPath
 
-from halo_forge.dependencies.installed import ECOSYSTEMS
 from halo_forge.dependencies.installed.base import named
 from halo_forge.dependencies.installed.cmake import configured_build
 from halo_forge.errors import UserError
 from halo_forge.from_repo.commits import builds, scripts
-from halo_forge.from_repo.commits.runners import BUILD_DIRECTORY, PYTEST, RUNNERS, Runner, in_directory
+from halo_forge.from_repo.commits.change import Edit
+from halo_forge.from_repo.commits.runners import BUILD_DIRECTORY, RUNNERS, Runner, in_directory
 from halo_forge.from_repo.request import SetRequest
 from halo_forge.languages import Language
 from halo_forge.project import Tree
@@ -37,6 +37,8 @@ class Commands:
         usage: builds and runs the tests, for an agent.
         test: runs the tests, and writes their reports to ``$REPORT``.
         changed_tests: like `test`, without the tests that need no repetition; ``None`` if none can be left out.
+        by_name: gives the command for some reported tests, or ``None``; ``None`` if the runner can't select by name.
+        is_slow_to_start: whether each new sandbox has to build, so that tests are better repeated in the first one.
     """
 
     directories: tuple[str, ...]
@@ -44,19 +46,21 @@ class Commands:
     usage: str
     test: str
     changed_tests: str | None
+    by_name: Callable[[Collection[str]], str | None] | None = None
+    is_slow_to_start: bool = False
 
 
 class Suites:
-    """The suites of one repository.
+    """The suites of one repository that one runner runs.
 
     Attributes:
-        runner: the one with the most test files in the newest commit. A JavaScript package may have another one.
+        runner: that runner. A JavaScript package may have another one.
     """
 
-    def __init__(self, request: SetRequest, newest: Tree) -> None:
-        """Raises `UserError` if no runner is recognised, or if it cannot select the tests of ``--tests``."""
+    def __init__(self, request: SetRequest, newest: Tree, runner: Runner) -> None:
+        """Raises `UserError` if the runner cannot select the tests of ``--tests``."""
         self._selected = [posixpath.normpath(path) for path in request.tests]
-        self.runner = _recognise(request, newest) if request.spec.test is None else _of_user(request.spec.test, newest)
+        self.runner = runner
         configured = configured_build(request.root) if self.runner is _CTEST else None
         self._configured = {} if configured is None else configured[1]
         are_crates = self.runner is _CARGO and all(f"{path}/Cargo.toml" in newest.files for path in self._selected)
@@ -73,6 +77,11 @@ class Suites:
         """Those of the paths that may have tests of the runner, and that ``--tests`` selects."""
         return [path for path in paths if re.search(self.runner.test_files, path) and self.is_selected(path)]
 
+    def count_own(self, tree: Tree, paths: Iterable[str]) -> int:
+        """How many of the paths are test files in one of these suites of a tree."""
+        runners = self._runners(tree)
+        return sum(_nearest(path, runners) is not None for path in self.test_files(paths))
+
     def is_selected(self, path: str) -> bool:
         """Whether ``--tests`` allows this file."""
         return not self._selected or any(_is_in(path, chosen) for chosen in self._selected)
@@ -86,19 +95,13 @@ class Suites:
         return sorted((paths for suite, paths in by_suite.items() if suite is not None), key=len, reverse=True)
 
     def ways(
-        self,
-        tree: Tree,
-        changed: Sequence[str],
-        roots: Sequence[str],
-        tests: Sequence[str] = (),
-        repeated: Collection[str] = (),
+        self, tree: Tree, changed: Sequence[str], roots: Sequence[str], tests: Sequence[Edit] = ()
     ) -> list[Commands]:
         """The ways to test a tree in which some files have `changed`, best first; none if they are in no suite.
 
         Args:
             roots: the directories from which Python imports the project.
-            tests: the changed files that have tests.
-            repeated: the directories of the suites whose other tests need not be repeated.
+            tests: the changes to the tests.
         """
         runners = self._runners(tree)
         directories = {_nearest(path, runners) for path in changed} if self.runner.has_packages else set(runners)
@@ -108,13 +111,14 @@ class Suites:
         usage, test, of_changed = [], [], []
         for directory, runner in suites.items():
             selected = _relative([path for path in self._selected if path != directory], directory)
-            own_tests = _relative([path for path in tests if _nearest(path, runners) == directory], directory)
+            edits = [
+                edit for edit in tests if self.test_files([edit.path]) and _nearest(edit.path, runners) == directory
+            ]
             usage.append((directory, runner.usage(selected)))
             test.append((directory, runner.test(selected)))
-            if directory not in repeated or runner.selection is None:
-                of_changed.append(test[-1])
-            elif own_tests:
-                of_changed.append((directory, runner.test(own_tests)))
+            if edits or runner.selection is None:
+                paths = _relative([edit.path for edit in edits], directory)
+                of_changed.append((directory, runner.test_of_edits(paths, edits)))
         joined = "; ".join(in_directory(directory, command) for directory, command in usage)
         return [
             Commands(
@@ -123,9 +127,17 @@ class Suites:
                 f"{build} && {joined}" if build else joined,
                 _reporting(test, roots),
                 _reporting(of_changed, roots) if of_changed not in ([], test) else None,
+                partial(self._test_by_name, tree, roots) if self.runner.by_name is not None else None,
+                is_slow_to_start=bool(build) or self.runner.is_compiled or self.runner.selection is None,
             )
             for build in self._builds(tree, list(suites), roots)
         ]
+
+    def _test_by_name(self, tree: Tree, roots: Sequence[str], names: Collection[str]) -> str | None:
+        directory = self.runner.directory
+        files = {path.removeprefix("./") for path in _relative(self.test_files(tree.files), directory)}
+        command = self.runner.test_by_name(names, files)
+        return command and _reporting([(directory, command)], roots)
 
     def _runners(self, tree: Tree) -> dict[str, Runner]:
         """The runner of each suite, by its directory."""
@@ -139,7 +151,7 @@ class Suites:
     def _builds(self, tree: Tree, directories: Sequence[str], roots: Sequence[str]) -> list[str]:
         if self.runner is _CTEST:
             return [builds.cmake_build(tree, self._configured)]
-        if self.runner is PYTEST and (build := builds.extension_build(tree, roots[0])) is not None:
+        if self.runner.language is Language.PYTHON and (build := builds.extension_build(tree, roots[0])) is not None:
             return [build, ""]  # many extensions are optional
         return scripts.builds_for(directories, tree) if _is_javascript(self.runner) else [""]
 
@@ -149,26 +161,6 @@ def count_test_files(runner: Runner, tree: Tree) -> int:
     runners = _runners_in(tree, runner)
     directories = (_nearest(path, runners) for path in tree.files if re.search(runner.test_files, path))
     return sum(one is not None and runners[one].name == runner.name for one in directories)
-
-
-def _recognise(request: SetRequest, tree: Tree) -> Runner:
-    counts = Counter({name: count_test_files(runner, tree) for name, runner in RUNNERS.items()})
-    if request.python is None and counts.total() > counts["pytest"]:  # many projects have some scripts in Python
-        del counts["pytest"]
-    elif counts["pytest"] and builds.extension_build(tree, ".") is not None:  # the other tests are those of its library
-        return PYTEST
-    name, count = counts.most_common(1)[0]
-    if not count:
-        known = ", ".join(one.name for one in RUNNERS.values())
-        advice = "give the command that runs them and writes a report to $REPORT with --test"
-        raise UserError(f"{request.typed} has no tests of {known}; {advice}")
-    return RUNNERS[name]
-
-
-def _of_user(command: str, tree: Tree) -> Runner:
-    """The runner of ``--test``. It gets the packages of every package manager that the tree has a manifest for."""
-    ecosystems = tuple(name for name, ecosystem in ECOSYSTEMS.items() if ecosystem.manifest in tree.files)
-    return Runner("--test", Language.BASH, command, ecosystems=ecosystems, selection=None)
 
 
 def _is_javascript(runner: Runner) -> bool:
@@ -181,7 +173,7 @@ def _runners_in(tree: Tree, runner: Runner) -> dict[str, Runner]:
         return {directory: found for directory in packages if (found := scripts.runner_for(directory, packages))}
     if runner.manifest is not None and runner.has_packages:
         return dict.fromkeys(map(posixpath.dirname, named(tree, runner.manifest)), runner)
-    return {"": runner} if runner.manifest is None or runner.manifest in tree.files else {}
+    return {runner.directory: runner} if runner.manifest is None or runner.manifest in tree.files else {}
 
 
 def _nearest(path: str, directories: Collection[str]) -> str | None:

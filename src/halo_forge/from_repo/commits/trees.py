@@ -6,7 +6,7 @@ import hashlib
 import os
 import posixpath
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -20,6 +20,7 @@ from halo_forge.project import Tree, is_inside
 from halo_forge.sandbox.environment import MEBIBYTE
 
 NOT_CHECKED_OUT = "is a submodule that is not checked out; run git submodule update --init --recursive"
+MAY_BE_SECRET = "may hold credentials, so no task has it; if it holds none, name it with --keep-file"
 _EXECUTABLE, _LINK = "100755", "120000"
 _LFS_POINTER = re.compile(rb"version https://git-lfs\S+\noid sha256:([0-9a-f]{64})\nsize (\d+)\n")
 _TOO_LARGE = f"has more than {MAX_FILE_MB} MB, so no task has it"
@@ -49,8 +50,10 @@ class CommitFiles:
 class Trees:
     """The trees of one repository, which share their files in memory. Paths are relative to `root`."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, kept: Collection[str] = ()) -> None:
+        """The files `kept` are read although they may be secret."""
         self._root = root
+        self._kept = kept
         self._blobs: dict[str, bytes] = {}
         self._submodules: dict[str, Trees] = {}
 
@@ -64,8 +67,8 @@ class Trees:
         for line in listing.split("\0")[:-1]:
             about, _, path = line.partition("\t")
             mode, kind, name, size = about.split()
-            if not is_kept(path):
-                lacking |= {path: "may hold credentials, so no task has it"} if is_secret(Path(path).name) else {}
+            if not is_kept(path) and path not in self._kept:
+                lacking |= {path: MAY_BE_SECRET} if is_secret(Path(path).name) else {}
             elif kind == "commit":
                 pinned[path] = name
             elif not size.isdigit():

@@ -58,7 +58,7 @@ class Trial:
         words = last_line(output.encode(errors="replace")) if at is None else lines[at]
         if at is not None and words.endswith(":"):
             words = " ".join(lines[at : at + 3])
-        return shorten(f"{words[:300] or 'the command writes no report to $REPORT'}\n{output}")
+        return shorten(f"{words[:300] or 'the command prints nothing, and writes no report to $REPORT'}\n{output}")
 
     def output(self) -> str:
         """What the first run printed, after the runner's message for its first failure."""

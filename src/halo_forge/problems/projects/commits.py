@@ -45,6 +45,7 @@ class CommitRecord(BaseModel):
     build: Text | None = None
     sources: list[Text] = []
     supplied: list[Text] = []
+    variables: list[Text] = []
     shows_tests: bool = False
     described_by: Text | None = None
 
@@ -62,6 +63,7 @@ def with_commit(problem: Problem, fields: CommitRecord, objects: Objects) -> Pro
     before, tested, after = map(objects.tree, (fields.before, fields.tested, fields.after))
     roles = Roles(tuple(fields.sources), tuple(fields.supplied))
     commit = Commit(fields.origin, tuple(fields.ecosystems), tuple(fields.roots), roles=roles)
+    commit = replace(commit, variables=tuple(fields.variables), tests_to_fix=len(fields.tests_to_fix))
     project = commit_project(tested if fields.shows_tests else before, tested, after, fields.test, commit)
     return replace(
         problem,

@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Self
 
+from halo_forge._util.masking import masked
 from halo_forge.errors import JudgeError, SandboxError, Shortage, UserError, quote_path, require_linux
 from halo_forge.sandbox.base import (
     AUTO,
@@ -53,6 +54,8 @@ class Workspace:
     Args:
         files: the initial files by relative path, or a host directory, which is copied.
         archive: for halo-forge's own tasks, the name of a file of `files` in /tmp; see `Session.unpack`.
+        secrets: for halo-forge's own tasks, variables whose values are masked in all output and files. A program of
+            `run_until` does not get them, because it can send what it sees to a model.
         path: where commands see the tree, and start.
         env: variables for every command. Nothing is inherited from halo-forge.
         read_only, hidden: see `Command`.
@@ -78,6 +81,7 @@ class Workspace:
         files: Mapping[str, str | bytes | File] | str | os.PathLike[str] | None = None,
         *,
         archive: str | None = None,
+        secrets: Mapping[str, str] | None = None,
         path: str = "/workspace",
         env: Mapping[str, str] | None = None,
         read_only: Paths = (),
@@ -100,6 +104,7 @@ class Workspace:
         self._hidden = arguments.paths("hidden", hidden)
         self.path = arguments.tree_path(path, self._read_only)
         self._env = arguments.variables(env)
+        self._secrets = arguments.variables(secrets)
         self._timeout_s = timeout_s
         self._cpu_s = cpu_s
         self._disk_mb = disk_mb
@@ -204,7 +209,8 @@ class Workspace:
         cwd = None if cwd is None else arguments.path_name("cwd", cwd)
         if "\0" in command:  # a model can write this, so it is not the caller's mistake
             return _refused(b"bash: a command cannot contain a NUL byte\n", merge_stderr)
-        variables = {name: self._paths.to_real(value) for name, value in (self._env | arguments.variables(env)).items()}
+        given = self._env | self._secrets | arguments.variables(env)
+        variables = {name: self._paths.to_real(value) for name, value in given.items()}
         argv, payload = _bash(self._paths.to_real(command), cwd and self._paths.to_real(cwd))
         limits = replace(self._limits, wall_limit_s=timeout_s, cpu_s=cpu_s, output_bytes=output_bytes)
         job = Command(
@@ -255,7 +261,10 @@ class Workspace:
                 raise
             except OSError as error:  # halo-forge itself may be out of open files
                 raise JudgeError(f"the workspace can't be measured: {error.strerror}") from error
-        return replace(result, stdout=self._paths.from_real(result.stdout), stderr=self._paths.from_real(result.stderr))
+        return replace(result, stdout=self._for_caller(result.stdout), stderr=self._for_caller(result.stderr))
+
+    def _for_caller(self, content: bytes) -> bytes:
+        return masked(self._paths.from_real(content), self._secrets)
 
     def _run_within_disk(self, job: Command) -> Execution:
         self._gauge.start()
@@ -290,7 +299,7 @@ class Workspace:
         if max_bytes not in (None, 0):
             arguments.check_counts(max_bytes=max_bytes)
         with self._turn():
-            return self._paths.from_real(self._files.read(arguments.path_name("path", path), max_bytes))
+            return self._for_caller(self._files.read(arguments.path_name("path", path), max_bytes))
 
     def write(self, path: str, content: str | bytes | File) -> None:
         """Create or overwrite a file in the tree or in /tmp, and create the directories above it.
@@ -356,7 +365,7 @@ class Workspace:
 
     def _without_real_paths(self, file: File) -> File:
         link = file.link and os.fsdecode(self._paths.from_real(os.fsencode(file.link)))
-        return replace(file, content=self._paths.from_real(file.content), link=link)
+        return replace(file, content=self._for_caller(file.content), link=link)
 
     def close(self) -> None:
         """Wait for a running command, then remove the files. May be called twice."""

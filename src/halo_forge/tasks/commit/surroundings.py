@@ -13,16 +13,17 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from halo_forge._util.masking import masked, secrets_among
 from halo_forge.dependencies import installed
 from halo_forge.dependencies.installed.base import Packages
 from halo_forge.dependencies.installed.python import installed_files
 from halo_forge.dependencies.installed.releases import without_older_releases
 from halo_forge.dependencies.store import Dependency
-from halo_forge.errors import JudgeError, ToolchainError
+from halo_forge.errors import JudgeError, ToolchainError, quote
 from halo_forge.project import Commit, Dependencies, Project, Tree
 from halo_forge.sandbox.base import WORKDIR, Command
 from halo_forge.tasks.repository.originals import Originals
-from halo_forge.tasks.repository.origins import CommitOrigin, commit_origin
+from halo_forge.tasks.repository.origins import CommitOrigin, commit_origin, commit_variables
 from halo_forge.tasks.workspaces import Surroundings, with_tools
 from halo_forge.types import Execution
 from halo_forge.verifiers.base import JudgeContext
@@ -45,8 +46,9 @@ class CommitSurroundings:
 
     def of(self, project: Project, dependencies: Sequence[Dependency]) -> Surroundings:
         """What the commands of a project get, with the build caches `dependencies`."""
-        origin = commit_of(project).origin
-        key = (project.tree.digest, tuple(project.reference), project.build, origin, tuple(dependencies))
+        commit = commit_of(project)
+        given = (commit.origin, commit.ecosystems, commit.variables)
+        key = (project.tree.digest, tuple(project.reference), project.build, given, tuple(dependencies))
         with self._lock:
             if key not in self._found:
                 self._found[key] = self._find(project, dependencies)
@@ -60,10 +62,18 @@ class CommitSurroundings:
             env["PYTHONPATH"] = ":".join(str(Path(path, root)) for root in roots)
         return replace(surroundings, env=env)
 
+    def run_tests(self, project: Project, dependencies: Sequence[Dependency], command: Command) -> Execution:
+        """Like `run`, with the user's secret variables, whose values are masked in the output and in the reports."""
+        secrets = self.of(project, dependencies).secrets
+        done = self.run(project, dependencies, replace(command, env=secrets))
+        stdout, stderr, result = (masked(output, secrets) for output in (done.stdout, done.stderr, done.result))
+        return replace(done, stdout=stdout, stderr=stderr, result=result)
+
     def run(self, project: Project, dependencies: Sequence[Dependency], command: Command) -> Execution:
         """Run a command in the surroundings of a project."""
         found = self.of(project, dependencies)
-        return self._context.run(replace(command, read_only=found.read_only, hidden=found.hidden, env=found.env))
+        env = {**found.env, **command.env}
+        return self._context.run(replace(command, read_only=found.read_only, hidden=found.hidden, env=env))
 
     def _find(self, project: Project, dependencies: Sequence[Dependency]) -> Surroundings:
         commit = commit_of(project)
@@ -86,7 +96,11 @@ class CommitSurroundings:
         first = [directory for one in packages for directory in one.path]
         env["PATH"] = ":".join([*first, env["PATH"]])
         linking = installed.linking_script(line for one in packages for line in one.linking)
-        return replace(surroundings, read_only=mounts.read_only, hidden=mounts.hidden, env=env, linking=linking)
+        variables = _variables(commit)
+        secrets = secrets_among(variables, project.tree.files.values())
+        env |= {name: value for name, value in variables.items() if name not in secrets}
+        visible, hidden = mounts
+        return replace(surroundings, read_only=visible, hidden=hidden, env=env, linking=linking, secrets=secrets)
 
     def _packages(self, ecosystem: str, origin: CommitOrigin, tree: Tree) -> Packages:
         # The project may have had another name at this commit.
@@ -103,13 +117,21 @@ class CommitSurroundings:
             raise JudgeError(str(error)) from error
 
 
+def _variables(commit: Commit) -> dict[str, str]:
+    known = commit_variables(commit.origin) if commit.variables else {}
+    if unknown := [name for name in commit.variables if name not in known]:
+        advice = "repeat its data from-repo command on this machine"
+        raise JudgeError(f"the tests need the variable {quote(unknown[0])}, whose value is not in the set; {advice}")
+    return {name: known[name] for name in commit.variables}
+
+
 def setup_project(commit: Commit) -> Project | None:
     """A project whose ``setup`` compiles the dependencies of a commit's repository; ``None`` if there are none."""
-    origin = commit_origin(commit.origin)
-    if origin is None or not origin.setup:
+    command, files = (commit_origin(commit.origin) or _UNKNOWN_ORIGIN).setup_for(commit.ecosystems)
+    if not command:
         return None
-    setup = Dependencies(setup=origin.setup, setup_files=tuple(origin.setup_files))
-    return Project(Tree(), editable=(), test="", files=origin.setup_files, dependencies=setup)
+    setup = Dependencies(setup=command, setup_files=tuple(files))
+    return Project(Tree(), editable=(), test="", files=files, dependencies=setup)
 
 
 def commit_of(project: Project) -> Commit:

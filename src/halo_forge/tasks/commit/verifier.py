@@ -8,13 +8,13 @@ from functools import partial
 
 from halo_forge.dependencies.store import Dependency
 from halo_forge.project import Project
-from halo_forge.sandbox.base import ResourceLimits
+from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.tasks.commit import inline_tests
 from halo_forge.tasks.commit.surroundings import CommitSurroundings, commit_of, setup_project
 from halo_forge.tasks.project.applying import Patched
 from halo_forge.tasks.project.command import TestRun, project_command
-from halo_forge.tasks.project.expected import ExpectedTest, with_current_names
-from halo_forge.tasks.project.reports import TestResult
+from halo_forge.tasks.project.expected import ExpectedTest, results_of, with_current_names
+from halo_forge.tasks.project.reports import Status, TestResult
 from halo_forge.tasks.project.setup import setup_of
 from halo_forge.tasks.project.verifier import ProjectVerifier, project_of
 from halo_forge.tasks.repository.origins import commit_origin
@@ -22,6 +22,7 @@ from halo_forge.types import Language, Problem, Sample
 from halo_forge.verifiers.base import JudgeContext
 
 _OUTPUT_BYTES = 64 * 1024**2  # the tests of a real project may log megabytes
+_MOST_FLAKY = 5  # tests of one run; if more fail, that is no chance
 
 
 class CommitVerifier(ProjectVerifier):
@@ -48,6 +49,22 @@ class CommitVerifier(ProjectVerifier):
         return self.run_tests(problem, files, patched)
 
     def run_tests(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None = None) -> TestRun:
+        """Build and test the project. If that fails only a few tests that passed before, it is tried once more.
+
+        Those tests were not repeated when the task was made, so one of them may be flaky. A real fault fails again.
+        """
+        command = self._command(problem, changed, patched)
+        run = self._run(problem, command)
+        if 0 < _newly_failing(project_of(problem), run) <= _MOST_FLAKY:
+            again = self._run(problem, command)
+            if _failing(project_of(problem).expected_tests, again) == 0:
+                return again
+        return run
+
+    def _run(self, problem: Problem, command: Command) -> TestRun:
+        return TestRun.of(self.surroundings.run_tests(project_of(problem), self.dependencies(problem), command))
+
+    def _command(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None) -> Command:
         original, dependencies = project_of(problem), self.dependencies(problem)
         project, with_tests = original, inline_tests.restored(original, changed)
         if patched is not None:
@@ -55,8 +72,7 @@ class CommitVerifier(ProjectVerifier):
             with_tests = {path: text for path, text in with_tests.items() if path not in patched.deleted}
         linking = self.surroundings.of(original, dependencies).linking
         linked = replace(project, build=f"{linking}\n{project.build or ''}")
-        command = project_command(linked, {**changed, **with_tests}, self._limits(problem), (), {})
-        return TestRun.of(self.surroundings.run(original, dependencies, command))
+        return project_command(linked, {**changed, **with_tests}, self._limits(problem), (), {})
 
     def _limits(self, problem: Problem) -> ResourceLimits:
         return replace(super()._limits(problem), output_bytes=_OUTPUT_BYTES)
@@ -78,3 +94,16 @@ class CommitVerifier(ProjectVerifier):
         if commit_origin(commit_of(project_of(problem)).origin) is None:
             return "install the project's dependencies, and repeat its data from-repo command on this machine"
         return "it passed when the task was made, so check what has changed among the installed packages and tools"
+
+
+def _newly_failing(project: Project, run: TestRun) -> int:
+    """How many of the tests to keep fail in a run that passes all tests to fix; 0 for any other run."""
+    to_fix = commit_of(project).tests_to_fix
+    if to_fix is None or run.execution.killed_by is not None or _failing(project.expected_tests[:to_fix], run):
+        return 0
+    return _failing(project.expected_tests, run)
+
+
+def _failing(names: Sequence[str], run: TestRun) -> int:
+    results = results_of(with_current_names(names, run.tests), run.tests)
+    return sum(test.status is not Status.PASSED for test in results)

@@ -21,6 +21,10 @@ from halo_forge.tasks.project.reports import FailedBuilds, TestResult, failed_bu
 from halo_forge.types import Execution
 
 MAX_REPORT_BYTES = 32 * 1024 * 1024
+WITH_REPORT = 'sh "$WITH_REPORT"'
+"""Stands before a quoted command that writes no report, and makes one of what it does; see ``with_report.sh``."""
+_HELPERS = "reporting"
+_HELPER_FILES = {"run": "with_report.sh", "sitecustomize.py": "unittest_hook.py"}
 _DIRECTORY = "project"
 _TIME = 1_600_000_000  # of the tree's files; the changed ones are newer, so that make rebuilds what depends on them
 _COLOURS = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
@@ -81,9 +85,14 @@ def project_command(
     script = shell_script(__package__, "command.sh")
     build = project.build or ":"
     test = with_test_names(project.test)
+    files = {}
+    if "$WITH_REPORT" in test:  # also inside another script
+        files = {f"{_HELPERS}/{name}": shell_script(__package__, file).encode() for name, file in _HELPER_FILES.items()}
+        test = f'export WITH_REPORT="${{REPORT%/*}}/{_HELPERS}/run"; {test}'
     return Command(
         argv=("/bin/sh", "-c", script, "project", RESULT_PATH, build, test, _DIRECTORY, str(MAX_REPORT_BYTES)),
         limits=limits,
+        files=files,
         stdin=archive(project, changed),
         wants_result=True,
         read_only=read_only,

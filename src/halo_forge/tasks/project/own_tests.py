@@ -22,6 +22,8 @@ _DEFINITION = re.compile(
     r"|(?:it|test|TEST_CASE)\(['\"`](?P<title>[^'\"`\n]+))",
     re.M,
 )
+_DECORATORS = re.compile(r"^[ \t]*@.*\n(?:(?![ \t]*(?:async def|def|class) ).+\n)*\Z", re.M)  # with no empty line
+_MOST_ABOVE = 4000  # characters that are searched for decorators
 _RUST_MODULE = re.compile(r"\bmod (\w+)\b")
 _TEST_FILE = re.compile(r"(?:^|/)(?:test_[^/]*|[^/]*(?:_test|\.test|\.spec|Tests?)\.\w+)$|(?:^|/)(?:tests?|__tests__)/")
 _WRITES_REPORT = re.compile(r"not ok|not [\"']|<testcase|\bREPORT\b")
@@ -92,6 +94,30 @@ def looks_like_tests(path: str, text: str) -> bool:
 def defines_tests(text: str) -> bool:
     """Whether a file defines a test."""
     return _DEFINITION.search(text) is not None
+
+
+def split_tests(text: str) -> tuple[dict[str, str], str]:
+    """The source of each test of a file, with its decorators, by its name or title; and the rest of the file."""
+    tests: dict[str, str] = {}
+    rest, position = [], 0
+    for found in _DEFINITION.finditer(text):
+        if found.start() < position:  # it is defined inside the previous one
+            continue
+        decorators = _DECORATORS.search(text, max(position, found.start() - _MOST_ABOVE), found.start())
+        start = found.start() if decorators is None else decorators.start()
+        # A test ends at the first line that is indented no further, unless that line only closes brackets.
+        depth = len(indent_of(found[0]))
+        end = re.compile(rf"\n(?=[ \t]{{0,{depth}}}[^\s)\]}}])").search(text, found.end())
+        rest.append(text[position:start])
+        position = len(text) if end is None else end.end()
+        name = found[str(found.lastgroup)]
+        tests[name] = tests.get(name, "") + text[start:position]
+    return tests, "".join([*rest, text[position:]])
+
+
+def is_defined_as(reported: str, name: str) -> bool:
+    """Whether a reported test may be the one that a file defines under this name or title."""
+    return name in _possible_definitions(reported) or reported.endswith((f" {name}", f".{name}"))
 
 
 def _extensions(paths: Iterable[str]) -> tuple[str, ...]:

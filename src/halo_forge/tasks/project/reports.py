@@ -1,4 +1,4 @@
-"""Reads the reports of test runners: JUnit XML, ``go test -json``, jest's JSON, cargo's output and TAP.
+"""Reads the reports of test runners: JUnit XML, ``go test -json``, jest's JSON, TAP, and some runners' plain output.
 
 The content shows the format. A report comes from the process of an answer, so it may be anything: what can't be read
 has no tests in it, and so passes none.
@@ -24,12 +24,16 @@ _CARGO_OUTPUT = re.compile(r"^(?:---- (.+) stdout ----|failures:|successes:)$", 
 _CARGO_SUMMARY = re.compile(r"^test result: \w+\. \d+ passed; (\d{1,9}) failed", re.M)
 _CARGO_QUIET = re.compile(r"(?<=\s)(?:-q|--quiet|--format[= ]terse)(?=\s|$)")
 _TAP_TEST = re.compile(
-    r"^[ \t]*+(?P<not>not )?ok(?![^\s#]) *+(?P<number>\d++(?![^\s#:-]))? *+(?:-(?!\S) *+)?"
+    r"^(?!ok  \t)"  # with which go test sums up a package
+    r"[ \t]*+(?P<not>not )?ok(?![^\s#]) *+(?P<number>\d++(?![^\s#:-]))? *+(?:-(?!\S) *+)?"
     r"(?P<name>[^#\\\n]*+(?:\\.?[^#\\\n]*+)*)(?P<skip># *(?i:skip|todo))?.*$"
     r"(?:\n(?P<indent>[ \t]++)---[ \t]*+$(?:\n(?:(?P=indent)(?!\.\.\.$).*+)?$)*)?",  # a message may quote TAP
     re.M,
 )
 _GO_RESULT = re.compile(r"--- (PASS|FAIL|SKIP): (\S+) \(")
+_GO_VERBOSE = re.compile(r"^=== RUN ", re.M)
+# "1/3 Test  #2: parser ........***Failed    0.01 sec"
+_CTEST_RESULT = re.compile(r"^ *+\d++/\d++ Test ++#\d++: (.{1,500}?) \.\.++[ *]*+(\w+)", re.M)
 _GO_BUILD_EVENT = re.compile(r'^\{.*(?:"Action":"build-output"|"FailedBuild":).*$', re.M)
 _JEST = re.compile(r'^\{\s*"(?:num\w+|testResults|success)"', re.M)  # npm prints the command before it
 _NOT_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f]")  # runners copy them from a test's output
@@ -67,7 +71,8 @@ def read_report(text: str) -> list[TestResult]:
             return list(_jest(text))
         if jest := _JEST.search(text):
             return list(_jest(text[jest.start() :]))
-        return [test for part in _CARGO_START.split(text) for test in _cargo(part)] or list(_tap(text))
+        of_cargo = [test for part in _CARGO_START.split(text) for test in _cargo(part)]
+        return of_cargo or list(_plain_go(text)) or list(_tap(text)) or list(_plain_ctest(text))
     return []
 
 
@@ -152,6 +157,18 @@ def _go(text: str) -> Iterator[TestResult]:
                 output[name].append(event["Output"])
     for name, status in (started | printed | ended).items():
         yield TestResult(name, status, "".join(output[name]) if status is Status.FAILED else "")
+
+
+def _plain_go(text: str) -> Iterator[TestResult]:
+    """Read the output of ``go test -v``. Tests of two packages may have the same name there."""
+    statuses = {"PASS": Status.PASSED, "FAIL": Status.FAILED, "SKIP": Status.SKIPPED}
+    if _GO_VERBOSE.search(text):
+        yield from (TestResult(name, statuses[word]) for word, name in _GO_RESULT.findall(text))
+
+
+def _plain_ctest(text: str) -> Iterator[TestResult]:
+    statuses = {"Passed": Status.PASSED, "Skipped": Status.SKIPPED}
+    yield from (TestResult(name, statuses.get(word, Status.FAILED)) for name, word in _CTEST_RESULT.findall(text))
 
 
 def _jest(text: str) -> Iterator[TestResult]:

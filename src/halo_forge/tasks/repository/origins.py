@@ -7,14 +7,15 @@ sandbox.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator
-from dataclasses import asdict, dataclass, replace
+import os
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from halo_forge._util.cache import cache_path
 from halo_forge.errors import ToolchainError, quote, quote_path
 from halo_forge.project import Tree
-from halo_forge.store.files import atomic_write
+from halo_forge.store.files import atomic_write, store_errors
 from halo_forge.types import Problem
 
 
@@ -35,7 +36,8 @@ class CommitOrigin:
         folders: the directories that have the answers: the repository first, and then the sets.
         installed: for each package manager, the directories with its installed packages.
         own_names: for each package manager, the names of the repository's own packages.
-        setup, setup_files: a command that compiles the dependencies into ``$PREBUILT``, and the files that it reads.
+        setups: by `setup_key`, a command that compiles dependencies into ``$PREBUILT``, and the files that it reads.
+        setup, setup_files: the same two as version 1.0 has stored them, for all tasks.
     """
 
     python: str | None
@@ -44,6 +46,15 @@ class CommitOrigin:
     own_names: dict[str, list[str]]
     setup: str
     setup_files: dict[str, str]
+    setups: dict[str, tuple[str, dict[str, str]]] = field(default_factory=dict)
+
+    def setup_for(self, ecosystems: Iterable[str]) -> tuple[str, dict[str, str]]:
+        """The command and the files that compile the dependencies of a task with these package managers."""
+        return self.setups.get(setup_key(ecosystems), (self.setup, self.setup_files))
+
+
+def setup_key(ecosystems: Iterable[str]) -> str:
+    return " ".join(sorted(ecosystems))
 
 
 def remember(tree: Tree, python: Path, folders: Iterable[Path]) -> None:
@@ -62,6 +73,21 @@ def remember_commits(key: str, origin: CommitOrigin) -> None:
     earlier = commit_origin(key)
     folders = dict.fromkeys([*origin.folders, *(earlier.folders if earlier else ())])
     _store(("commits", key), replace(origin, folders=list(folders)))
+
+
+def remember_variables(key: str, variables: Mapping[str, str]) -> None:
+    """Store the values of ``--env`` for the tasks of a repository, in a file that only this user can read."""
+    file, content = _file(("variables", key)), json.dumps(commit_variables(key) | dict(variables))
+    with store_errors(file), open(file, "w", opener=lambda path, flags: os.open(path, flags, 0o600)) as stream:
+        stream.write(content)
+
+
+def commit_variables(key: str) -> dict[str, str]:
+    """What `remember_variables` has stored. A set can name only these, and no other variable of the user."""
+    try:
+        return dict(json.loads(_file(("variables", key)).read_bytes()))
+    except (OSError, ValueError, TypeError):
+        return {}
 
 
 def origin_of(tree: Tree) -> Origin | None:

@@ -1,0 +1,59 @@
+"""Makes unittest write a report to ``$UNITTEST_REPORT``, whichever runner uses it. halo-forge never imports this file.
+
+``with_report.sh`` puts it on the path of the project's Python, as ``sitecustomize``. The report has the events of
+``go test -json``, because those can be appended one by one: a crash loses no earlier result.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import traceback
+import unittest
+from typing import Any
+
+_ACTIONS = {
+    "addSuccess": "pass",
+    "addExpectedFailure": "skip",
+    "addSkip": "skip",
+    "addUnexpectedSuccess": "fail",
+    "addFailure": "fail",
+    "addError": "fail",
+    "addSubTest": "fail",  # if it is given an error
+}
+
+
+def _install(report: str) -> None:
+    failed: set[str] = set()
+
+    def record(action: str, test: Any, error: object) -> None:
+        name = getattr(test, "test_case", test).id()  # a subtest counts for its test
+        if action != "fail" and name in failed:
+            return
+        events = [{"Action": action, "Test": name}]
+        if action == "fail":
+            failed.add(name)
+            message = "".join(traceback.format_exception(*error)) if isinstance(error, tuple) else ""
+            events.append({"Action": "output", "Test": name, "Output": message})
+        # Not `open`, which a test may have replaced.
+        descriptor = os.open(report, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
+        os.write(descriptor, "".join(f"{json.dumps(event)}\n" for event in events).encode())
+        os.close(descriptor)
+
+    def wrap(method: str, action: str) -> None:
+        original = getattr(unittest.TestResult, method)
+
+        def recording(result: unittest.TestResult, test: Any, *details: Any, **named: Any) -> Any:
+            error = [None, *details, *named.values()][-1]
+            if method != "addSubTest" or error is not None:
+                record(action, test, error)
+            return original(result, test, *details, **named)
+
+        setattr(unittest.TestResult, method, recording)
+
+    for method, action in _ACTIONS.items():
+        wrap(method, action)
+
+
+if __name__ == "sitecustomize" and "UNITTEST_REPORT" in os.environ:
+    _install(os.environ["UNITTEST_REPORT"])
