@@ -95,8 +95,9 @@ def python_history(repository: Path) -> dict[str, str]:
         "\ndef test_near():\n    assert calc._near(1)\n",
     )
     ids["passes"] = append(
-        "Explain what is there", "\n# It adds.\n", "\ndef test_zero():\n    assert not calc.add(0, 0)\n"
+        "Name what is there", "\nplus = add\n", "\ndef test_zero():\n    assert not calc.add(0, 0)\n"
     )
+    ids["comment"] = append("Say what is there", "\n# It adds.\n", "\ndef test_two():\n    assert calc.add(1, 1)\n")
     ids["short"] = append("fix: stuff", "\nONE = 1\n", "\ndef test_one():\n    assert calc.ONE\n")
     git(repository, "checkout", "-q", "-b", "side")
     ids["readme"] = commit(repository, "Describe the project briefly", {"README.md": "A calculator.\n"})
@@ -139,13 +140,14 @@ def test_the_set_says_why_each_other_commit_is_left_out(made: Made) -> None:
         "root": "has no parent",
         "merge": "changes no source",
         "readme": "is a part of a merged branch",
+        "comment": "changes only comments or versions",
         "short": "its message says too little",
         "passes": "no test goes from failing to passing",
         "private": "its tests need an unstated name or text",
     }
     assert all(reason in made.answer.out for reason in reasons.values())
     assert (made.answer.status, "resuming" in made.answer.err) == (0, True)
-    assert "1 task from 7 commits" in made.answer.out
+    assert "1 task from 8 commits" in made.answer.out
     assert made.is_untouched
 
 
@@ -191,7 +193,7 @@ def test_an_agent_runs_the_old_tests_finds_no_answer_and_passes_with_its_own(
     commands = [search(made.halo.directory), "python -m pytest -q | tail -1", f"printf '{own}' >>src/calc/__init__.py"]
     outputs, record = play(steady, made.ids["half"], commands, tmp_path, sandbox=sandbox)
     assert outputs[0] == "exit status 0\n1\n"
-    assert "4 passed" in outputs[1]
+    assert "5 passed" in outputs[1]
     assert record["passed"]
 
 

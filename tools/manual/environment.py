@@ -17,8 +17,8 @@ SETTINGS = {
     "[llama.cpp's sampling](../internals/engines.md#local-engines). Results stay the same, but take longer.",
     "HALO_FORGE_HANG_TIMEOUT": "The seconds after which an engine or a trainer that "
     "[hangs](engines.md#loading-and-hangs) is ended; by default 300, and 0 for never.",
-    "HALO_FORGE_TOKEN": "The [access token](serve.md#access) of `halo-forge serve`, for both the server and the runs "
-    "that use the server.",
+    "HALO_FORGE_TOKEN": "The [access token](serve.md#access) of `halo-forge serve`, for the server, the runs that "
+    "use it, and NeMo Gym.",
     "HALO_FORGE_WORKERS": "The number of answers that a [reward function](rewards.md#workers) judges in parallel, in "
     "each process.",
     "HALO_FORGE_PYTHON": "A virtual environment whose packages are available to the answers that a "

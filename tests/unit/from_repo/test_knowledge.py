@@ -188,7 +188,8 @@ def test_a_branch_is_described_by_its_messages_and_its_changelog_without_repetit
     changeset = b'---\n"calc": patch\n---\n\nRounds half to even.\n'
     after = Tree({"CHANGELOG.md": b"# Changes\n## 2.0\n- Prices are rounded.\n", ".changeset/a.md": changeset})
     of_branch = ["Round every price", "initial commit", "Merge branch 'main' into round", "Round the sum as well"]
-    assert told_about("Merge pull request #7 from a/round\n\nRound every price", of_branch, before, after) == (
+    change = Change.of(before, after, list(after.files), Roles())
+    assert told_about("Merge pull request #7 from a/round\n\nRound every price", of_branch, change) == (
         "Round every price\n\nRound the sum as well\n\nFrom the changelog:\nRounds half to even.\n- Prices are rounded."
     )
 

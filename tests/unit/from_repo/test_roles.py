@@ -49,6 +49,24 @@ def test_data_is_supplied_if_the_tests_name_it_and_the_project_does_not() -> Non
     assert roles(files | data, "a.py", "cases/2.json", "locales/de.json") == Roles(supplied=("cases",))
 
 
+@pytest.mark.parametrize(
+    ("files", "shipped"),
+    [
+        ({"shop/views.py": ""}, "shop/templates/row.html"),
+        (
+            {"shop/views.py": 'render("cart.html")', "shop/web/cart.html": '{% include "row.html" %}'},
+            "shop/web/row.html",
+        ),
+        ({"server/errors.go": "//go:embed all:web/*.html logo.svg\n"}, "server/web/row.html"),
+    ],
+)
+def test_a_page_that_the_project_ships_is_source_even_if_a_test_names_it(files: dict[str, str], shipped: str) -> None:
+    of_tests = {"test_a.py": f'{TEST}uses("row.html", "want.html")', "test_data/templates/want.html": ""}
+    found = roles(files | of_tests | {shipped: ""}, shipped, *of_tests)
+    assert not found.comes_with_tests(shipped)
+    assert found.comes_with_tests("test_data/templates/want.html")
+
+
 def test_tests_with_other_names_their_helpers_and_what_registers_them_are_supplied() -> None:
     supplied = {"CMakeLists.txt": "add_test(a a)", "src/checks.cpp": "TEST(A, B) {}", "src/mock_clock.h": ""}
     own = {"src/CMakeLists.txt": "add_library(a a.cpp)", "src/a.cpp": "", "src/latest.h": ""}

@@ -160,6 +160,14 @@ def test_a_reply_without_an_answer_or_with_a_call_in_it_is_a_format_error(
     assert ending(sample) == "format_errors"
 
 
+@pytest.mark.parametrize(("reasoning", "told"), [(None, "its tool is not `bash`"), ("Hm.", "in your thinking")])
+def test_an_empty_reply_is_blamed_on_thinking_only_if_it_has_some(
+    reasoning: str | None, told: str, tmp_path: Path
+) -> None:
+    _, prompts = play(tmp_path, replace(reply(""), n_tokens=40, reasoning=reasoning))
+    assert told in prompts[1].messages[-1].content
+
+
 @pytest.mark.parametrize(("config", "tag"), [(TOOLS, "bash"), (TEXT, "Bash")], ids=["tools", "text"])
 def test_a_first_reply_with_a_block_that_is_not_run_is_a_format_error(
     config: AgentConfig, tag: str, tmp_path: Path

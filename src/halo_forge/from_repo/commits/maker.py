@@ -249,6 +249,6 @@ def _without_mocks(draft: Draft, description: str, tests: Tests) -> Tests | Left
     mocking = mocking_tests(draft.change, tests.to_fix | tests.to_keep, description)
     if tests.to_fix <= mocking.keys():
         test = min(tests.to_fix)
-        detail = f"{quote(test)} passes only with its call of {quote(mocking[test])}; --show-tests keeps the commit"
+        detail = f"{test[:300]} passes only with its call of {quote(mocking[test])}; --show-tests keeps the commit"
         return LeftOut(id=id_of(draft.entry), reason=Reason.MOCKS, detail=detail)
     return tests.without_unfair(mocking.keys())

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from halo_forge._util.text import without_spaces
+from halo_forge.answers.edits.places import indent_of
 from halo_forge.from_repo.commits.change import LEXERS, Change, Edit, language_of
 from halo_forge.tasks.project.own_tests import is_defined_as, split_tests
 
@@ -45,7 +46,7 @@ _PLAIN_WORDS = frozenset(
 
 
 class _Calls(NamedTuple):
-    """The names that a change calls more often than before, and those that it calls with other arguments."""
+    """The names that a change calls more often than before, and those whose calls it alters or moves."""
 
     added: set[str]
     changed: set[str]
@@ -118,6 +119,8 @@ def _calls(path: str, text: str) -> Iterator[tuple[str, str]]:
     for found in _CALLEE.finditer(code):
         if not found["keyword"]:
             call = without_spaces(text[found.start() : _end_of_call(code, found.end() - 1)]).replace(",)", ")")
+            # With another indentation, a call is made under other conditions.
+            call = indent_of(text[text.rfind("\n", 0, found.start()) + 1 : found.end()]) + call
             yield from ((name, call) for name in found["chain"].split("."))
 
 

@@ -44,7 +44,7 @@ class Quotes:
             if (code := without_spaces(line).rstrip("{:;,")) in told and self._is_secret(code):
                 yield line.strip()
         for found in (*_BLOCK.finditer(text), *_SPAN.finditer(text)):
-            code = without_spaces(found["code"])
+            code = without_spaces(found["code"]).rstrip("{:;,")
             if not _NO_CODE.match(found["code"]) and code in self._new_code and self._is_secret(code):
                 yield found["code"].strip().partition("\n")[0]
 

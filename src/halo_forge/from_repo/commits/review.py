@@ -24,7 +24,7 @@ def why_unfair(problem: Problem) -> Iterator[str]:
     description = problem.prompt.partition(DECLARED)[0]
     if not problem.metadata.get(SHOWS_TESTS):
         for test, call in sorted(mocking_tests(change, project.expected_tests, description).items())[:1]:
-            yield f"{quote(test)} mocks a call of {quote(call)} that the change introduces"
+            yield f"a test mocks a call of {quote(call)} that the change introduces: {test[:300]}"
     if (line := Quotes(change).first_in(description)) is not None:
         yield f"the prompt quotes the change: {line}"
     supplied = [path for path in project.hidden or () if path in change.after.files and not language_of(path)]

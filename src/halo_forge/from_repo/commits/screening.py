@@ -149,7 +149,7 @@ class Screening:
         if not self._passing:
             return self._left_out(Reason.TESTS_DO_NOT_RUN, whole.why_no_test_passes())
         if tests.to_fix.isdisjoint(self._passing):
-            return self._left_out(Reason.OTHER_TESTS, f"{quote(min(tests.to_fix))} does not pass in the whole suite")
+            return self._left_out(Reason.OTHER_TESTS, f"{min(tests.to_fix)[:300]} does not pass in the whole suite")
         others = self._passing - known - tests.to_fix - tests.flaky - tests.unfair
         to_fix, to_keep = tests.to_fix & self._passing, (tests.to_keep & self._passing) | others
         all_tests = replace(tests, to_fix=to_fix, to_keep=to_keep, limit_s=self._limit_s)

@@ -29,13 +29,14 @@ _UNPARSED_CALL = re.compile(
 )
 _SPECIAL_TOKEN = re.compile(r"<\|\w{1,40}\|>|</s>|<end_of_turn>")
 _INLINE_CODE = re.compile(r"(?<!`)`[^`\n]+`(?!`)")
+_FEWEST_TOKENS_OF_A_CALL = 10
 _CUT = "Your reply reached the token limit before its command was complete."
 
 
 def step_of(reply: Reply, config: AgentConfig, number: int, variables: Mapping[str, object]) -> Step:
     """The step for the reply with this number, from 0, in its episode. `variables` are for the templates."""
     step = plain_step(reply)
-    calls, error = _parsed(reply, step.text, config, number)
+    calls, error = _parsed(reply, step, config, number)
     if error is None:
         return replace(step, calls=calls, echo=step.echo if calls else None)
     message = config.render(
@@ -57,9 +58,9 @@ def step_of(reply: Reply, config: AgentConfig, number: int, variables: Mapping[s
     )
 
 
-def _parsed(reply: Reply, answer: str, config: AgentConfig, number: int) -> ParsedCalls:
+def _parsed(reply: Reply, step: Step, config: AgentConfig, number: int) -> ParsedCalls:
     """The calls of a reply. Without calls and without an error, the reply ends its episode."""
-    is_text = config.format is AgentFormat.TEXT
+    answer, is_text = step.text, config.format is AgentFormat.TEXT
     parsed = _in_text(answer, config) if is_text else tool_calls_of(reply, number)
     if reply.finish_reason is FinishReason.LENGTH and not (parsed.calls and is_text):
         return ParsedCalls(error=_CUT)  # a parser may have completed a call that was cut
@@ -68,14 +69,22 @@ def _parsed(reply: Reply, answer: str, config: AgentConfig, number: int) -> Pars
     if config.submitting.needs_command:
         return ParsedCalls(error="No tool call was found in the reply, and every reply needs one.")
     if not _SPECIAL_TOKEN.sub("", answer).strip():
-        return ParsedCalls(
-            error="The reply has neither a command nor an answer. A command in your thinking does not count."
-        )
+        return ParsedCalls(error=_why_empty(step, is_text=is_text))
     if _UNPARSED_CALL.search(_INLINE_CODE.sub("", answer)):  # an answer may quote such a mark
         return ParsedCalls(error="The reply has a tool call in its text, where it could not be parsed.")
     if number == 0 and _OPENS_BLOCK.search(answer):  # later, such a block is more likely a part of a summary
         return ParsedCalls(error="The reply has a command in a code block, and not in a tool call.")
     return parsed
+
+
+def _why_empty(step: Step, *, is_text: bool) -> str:
+    # Ollama drops the call of a tool that does not exist, so that only the count of its tokens is left.
+    has_lost_text = not step.reasoning and not step.think_tokens and (step.n_tokens or 0) >= _FEWEST_TOKENS_OF_A_CALL
+    if has_lost_text and not is_text:
+        return (
+            f"The reply arrived empty. If it was a tool call, it could not be read, or its tool is not `{TOOL_NAME}`."
+        )
+    return "The reply has neither a command nor an answer. A command in your thinking does not count."
 
 
 def _in_text(text: str, config: AgentConfig) -> ParsedCalls:
