@@ -38,10 +38,10 @@ from support.small_gguf import Reader, rewritten
 
 TOKENS = 40
 STYLES = (PromptStyle.CHAT, PromptStyle.COMPLETION)
-# Prompts by style: every fifth of them, and all in the nightly tests.
-FIFTH = {style: problems(style)[::5] for style in STYLES}
+# Prompts by style: every tenth of them, and all in the nightly tests.
+TENTH = {style: problems(style)[::10] for style in STYLES}
 ALL = {style: problems(style) for style in STYLES}
-prompts = pytest.mark.parametrize("asked", [FIFTH, pytest.param(ALL, marks=pytest.mark.nightly)], ids=["some", "all"])
+prompts = pytest.mark.parametrize("asked", [TENTH, pytest.param(ALL, marks=pytest.mark.nightly)], ids=["some", "all"])
 both_styles = pytest.mark.parametrize("style", STYLES)
 
 Asked: TypeAlias = dict[PromptStyle, list[Problem]]

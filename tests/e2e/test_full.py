@@ -203,7 +203,8 @@ def test_killed_twice_with_a_real_model(halo: CommandLine) -> None:
 
 @TRAINABLE
 @pytest.mark.timeout(600)
-def test_where_nothing_is_right_nothing_is_trained(shared: CommandLine) -> None:
+@pytest.mark.parametrize("follows_advice", [False, pytest.param(True, marks=pytest.mark.nightly)])
+def test_where_nothing_is_right_nothing_is_trained(shared: CommandLine, follows_advice: bool) -> None:
     """And what was drawn is there the next time, also for the command that the error advises."""
     shared.write("never.jsonl", *({**one, "expected_output": "never"} for one in NUMBERS[:8]))
     command = (*FULL[:6], "--train-prompts", "never.jsonl", *QUICK, "--dev-share", "0", "--output", "never")
@@ -219,9 +220,11 @@ def test_where_nothing_is_right_nothing_is_trained(shared: CommandLine) -> None:
         drawn.append({name: what for name, what in found.items() if "samples" in name or "baseline" in name})
     assert drawn[0] == drawn[1] != {}
     advised = answer.complaint.partition("repeat the command with ")[2].split()
-    followed = shared(*command, *advised, timeout=600)
-    assert (advised[:2], followed.status) == (["--keep", "best"], 0), followed.err
-    assert contents(shared.directory / "never").items() >= drawn[0].items()
+    assert advised[:2] == ["--keep", "best"]
+    if follows_advice:
+        followed = shared(*command, *advised, timeout=600)
+        assert followed.status == 0, followed.err
+        assert contents(shared.directory / "never").items() >= drawn[0].items()
 
 
 # Mistakes
@@ -390,6 +393,7 @@ def test_from_python_it_resumes_the_commands_run(
 
 
 @TRAINABLE
+@pytest.mark.nightly
 def test_only_chooses_the_problems_to_train_on(shared: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(shared.directory)
     Path("keep.txt").write_text("\n".join(WORDS[2:8]))

@@ -187,6 +187,7 @@ def test_mistakes_leave_nothing_behind(ready: CommandLine) -> None:
 
 
 @TRAINABLE
+@pytest.mark.nightly
 def test_an_export_that_would_fail_is_refused_before_the_training(ready: CommandLine) -> None:
     """Only writing the file shows that halo-forge does not know how this tokenizer splits a text."""
     file = ready.directory / "model" / "tokenizer.json"
@@ -199,6 +200,7 @@ def test_an_export_that_would_fail_is_refused_before_the_training(ready: Command
 
 
 @TRAINABLE
+@pytest.mark.nightly
 def test_from_python(ready: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(ready.directory)
     trained = hf.train_sft("model", "data.jsonl", epochs=1)
