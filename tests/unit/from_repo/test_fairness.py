@@ -94,6 +94,8 @@ def test_a_message_loses_the_quoted_change_and_the_template_of_its_pull_request(
             False,
         ),
         ("Dockerfile", "FROM golang:1.25.1\n", "FROM golang:1.26.0\n", False),
+        ("Dockerfile", "from golang:1.25-alpine as build\n", "from golang:1.26@sha256:0f as build\n", False),
+        ("Dockerfile", "FROM golang:1.25\n", "FROM rust:1.25\n", True),
         ("a.py", "RATE = 0.5\n", "RATE = 0.7\n", True),
         ("a.py", 'if version >= "1.2":\n', 'if version >= "1.3":\n', True),
         ("a.py", 'MARK = "# one"\n', 'MARK = "# two"\n', True),

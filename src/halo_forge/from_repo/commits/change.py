@@ -33,7 +33,8 @@ LEXERS: Mapping[Language | None, braces.Lexer] = {
 }
 _COMMENT = re.compile(r"/\*|//(?!go:)")  # go:embed and go:build are code
 _COPYRIGHT = re.compile(r"copyright|©", re.IGNORECASE)
-_NAMES_A_VERSION = re.compile(r"version|^\s*FROM |^\s*image:", re.IGNORECASE)
+_NAMES_A_VERSION = re.compile(r"version", re.IGNORECASE)
+_TAG_OF_AN_IMAGE = re.compile(r"^(\s*(?:FROM(?: +--\S+)*|image:) +[^\s:@]+)[:@][\w.:@-]+(?=(?: +AS +\S+)?$)", re.I)
 _ONLY_SETS_A_VERSION = re.compile(r"""[^<>()]*[=: ]\s*["']?v?\d+(?:\.\d+)+[\w.+-]*["']?[,;]?\s*""")  # VERSION = "1.2"
 _LONGEST_LINE = 200  # characters; a longer one may be a whole minified program
 _NUMBERS = re.compile(r"\d+(?:[.-]\d+)*")
@@ -163,7 +164,7 @@ def _essence(path: str, text: str) -> list[str]:
                 code.append(text[position : found.start()])
                 position = found.end()
         text = "".join([*code, text[position:]])
-    lines = [line.rstrip() for line in text.split("\n") if line.strip()]
+    lines = [_TAG_OF_AN_IMAGE.sub(r"\1", line.rstrip()) for line in text.split("\n") if line.strip()]
     return [_NUMBERS.sub("", line) if _has_only_dated_numbers(line) else line for line in lines]
 
 

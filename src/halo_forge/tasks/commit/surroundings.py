@@ -60,6 +60,9 @@ class CommitSurroundings:
         env = {**surroundings.env, "REPORT": f"{WORKDIR}/report"}
         if roots := commit_of(project).roots:
             env["PYTHONPATH"] = ":".join(str(Path(path, root)) for root in roots)
+            # Otherwise `uv run` and `poetry run` would make an empty environment, and fail to fill it.
+            prefix = str(Path(env["PYTHON"]).parents[1])
+            env |= {"VIRTUAL_ENV": prefix, "UV_PROJECT_ENVIRONMENT": prefix, "UV_NO_SYNC": "1"}
         return replace(surroundings, env=env)
 
     def run_tests(self, project: Project, dependencies: Sequence[Dependency], command: Command) -> Execution:
