@@ -43,6 +43,8 @@ def told_about(message: str, of_branch: Sequence[str], change: Change) -> str:
     for text in map(_without_trailers, of_branch):
         is_new = not any(text in part for part in parts)
         parts += [text] if is_new and not says_too_little(text) and not _OF_A_MERGE.match(text) else []
+    if any(part.startswith(f"{parts[0]}\n") for part in parts[1:]):  # a pull request's title is its commit's subject
+        del parts[0]
     if entry := "\n".join(_changelog_entries(change.before, change.after)):
         parts.append(f"From the changelog:\n{entry}")
     quotes = Quotes(change)
