@@ -12,12 +12,12 @@ from e2e.conftest import CommandLine
 from e2e.test_commit_runners import lines_of
 from e2e.test_from_commits import needs, only_task, play
 from support.environments import make_environment
-from support.histories import commit
+from support.histories import commit, write
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
 
 TOKEN = "tok-5f2a91c7e0"
-_APP = "import os\nMODE, TOKEN = open('.env.test').read(), os.environ['SHOP_TOKEN']\n"
+_APP = "import os\nMODE, TOKEN = open('.env.test').read(), os.environ['SHOP_TOKEN']\nopen('logs/app', 'w')\n"
 _TESTS = """import os, unittest, app
 class Shop(unittest.TestCase):
     def test_old(self):
@@ -33,6 +33,7 @@ def start(halo: CommandLine, files: dict[str, str]) -> tuple[Path, dict[str, str
     """A repository with tests of unittest, and the variables of a shell in which they pass."""
     repository = halo.directory / "project"
     commit(repository, "Start", {"app.py": _APP, "tests/test_app.py": _TESTS, ".env.test": "MODE=test\n", **files})
+    write(repository, {".git/info/exclude": "logs", "logs/yesterday": TOKEN.upper()})
     make_environment(halo.directory / "active")
     return repository, {"VIRTUAL_ENV": str(halo.directory / "active"), "SHOP_TOKEN": TOKEN}
 
@@ -58,6 +59,9 @@ def test_each_commit_gets_its_own_runner_and_the_settings_that_were_asked_for(ha
     assert {name: task["language"] for name, task in tasks.items()} == {in_python: "python", in_node: "javascript"}
     stored = tasks[in_python]["repo_commit"]
     assert (stored["tests_to_fix"], stored["variables"]) == (["tests.test_app.Shop.test_twice"], ["SHOP_TOKEN"])
+
+    stored_files = [file for file in (halo.directory / "mine").rglob("*") if file.is_file()]
+    assert not [file for file in stored_files if TOKEN.upper().encode() in file.read_bytes()]
 
     # The values come from the cache now, and neither an agent nor a failing test shows a secret one.
     commands = ["printenv SHOP_TOKEN; echo 'twice = abs' >>app.py"]

@@ -110,7 +110,9 @@ def test_machines_that_are_lost_and_join_change_no_verdict(halo: CommandLine, cl
 @pytest.mark.parametrize(
     "then", [pytest.param((), id="alone"), pytest.param(("--cluster", ADDRESS), id="again", marks=pytest.mark.nightly)]
 )
-@pytest.mark.parametrize("how", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.nightly), signal.SIGKILL])
+@pytest.mark.parametrize(
+    "how", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.nightly), signal.SIGKILL]
+)
 def test_a_stopped_run_leaves_nothing_and_goes_on_with_or_without_the_cluster(
     halo: CommandLine, cluster: RayCluster, how: signal.Signals, then: tuple[str, ...]
 ) -> None:

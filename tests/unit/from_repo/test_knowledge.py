@@ -189,6 +189,8 @@ def test_a_branch_is_described_by_its_messages_and_its_changelog_without_repetit
     after = Tree({"CHANGELOG.md": b"# Changes\n## 2.0\n- Prices are rounded.\n", ".changeset/a.md": changeset})
     of_branch = ["Round every price", "initial commit", "Merge branch 'main' into round", "Round the sum as well"]
     change = Change.of(before, after, list(after.files), Roles())
+    one = "Round every price\n\nTo whole cents."
+    assert told_about("Merge pull request #7 from a/round\n\nRound every price", [one], change).count("every") == 1
     assert told_about("Merge pull request #7 from a/round\n\nRound every price", of_branch, change) == (
         "Round every price\n\nRound the sum as well\n\nFrom the changelog:\nRounds half to even.\n- Prices are rounded."
     )

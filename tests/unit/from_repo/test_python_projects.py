@@ -26,6 +26,12 @@ DJANGO = {"manage.py": "import django", "shop/tests.py": CASE}
         (DJANGO, "django pytest", "", "python manage.py test --noinput"),
         (DJANGO | {"tox.ini": "[pytest]\nDJANGO_SETTINGS_MODULE = a"}, "django pytest", "", "python -m pytest"),
         ({f"src/{path}": text for path, text in DJANGO.items()}, "django", "src", "python manage.py test --noinput"),
+        (
+            DJANGO | {"shop/settings/base.py": "", "shop/settings/test.py": ""},
+            "django",
+            "",
+            'python manage.py test --noinput --settings="${DJANGO_SETTINGS_MODULE:-shop.settings.test}"',
+        ),
         ({"example/manage.py": "import django", "test_a.py": CASE}, "django pytest", "", "python -m pytest"),
         ({"tests/__init__.py": "", "tests/test_a.py": CASE}, "", "", "python -m unittest"),
         ({"tests/test_a.py": CASE}, "", "", "python -m unittest $(find tests -name 'test*.py' | sort)"),

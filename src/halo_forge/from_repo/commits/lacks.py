@@ -31,7 +31,10 @@ _NO_SERVER = re.compile(
     r"|Cannot connect to the Docker daemon|Error while fetching server API version"
 )
 _VARIABLE = re.compile(r"\b[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+\b")  # "DATABASE_URL"
-_UNSET_VARIABLE = re.compile(r"KeyError: '([A-Z][A-Z0-9_]+)'|Set the ([A-Z][A-Z0-9_]+) environment variable")
+_UNSET_VARIABLE = re.compile(
+    r"KeyError: '([A-Z][A-Z0-9_]+)'|Set the ([A-Z][A-Z0-9_]+) environment variable"
+    r"|define the environment variable ([A-Z][A-Z0-9_]+)"
+)
 _OF_ANY_SHELL = re.compile(r"(?:LC|XDG|SSH|LS|CONDA|VIRTUAL|PYTEST)_")
 
 

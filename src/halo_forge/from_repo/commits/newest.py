@@ -134,7 +134,9 @@ def _failure(projects: Projects, files: CommitFiles, trial: Trial, log: Path, li
     listener(Note(f"note: {withheld(projects, files)}"))
     cause = trial.why_no_test_passes().partition("\n")[0].rstrip(".")
     advice = "choose a part of the tests with --tests" if trial.is_cut or trial.first.execution.killed_by else None
-    advice = advice or next(what_lacks(projects, files, trial), "give another command with --test")
+    advice = advice or next(
+        what_lacks(projects, files, trial), "if they pass in your shell, give that command with --test"
+    )
     return UserError(f"no test of the newest commit passes in the sandbox: {cause}; {advice} (whole output: {log})")
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 import shutil
 import threading
 from collections import Counter
@@ -22,6 +23,8 @@ from halo_forge.tasks.opening import OpenJudge
 from halo_forge.types import Problem
 
 _GENERATED = ("_version.py", "version.py", "__version__.py")
+# Only usual names are taken, because others may be private, or belong to a build.
+_FOR_DATA = ("cache", "data", "db", "instance", "log", "logs", "media", "run", "storage", "tmp", "uploads", "var")
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +75,7 @@ class Projects:
         return language if is_typescript or self.request.spec.test is not None else usual
 
     def with_generated(self, tree: Tree) -> Tree:
-        """The tree with the version files that installing a Python project has written into its packages."""
+        """The tree with what setting the project up has made: Python's version files, and directories for data."""
         packages = [path.removesuffix("__init__.py") for path in tree.files if path.endswith("/__init__.py")]
         wanted = {package + name for package in packages for name in _GENERATED}
         missing = wanted - tree.files.keys() - self.request.history.tracked
@@ -80,7 +83,17 @@ class Projects:
         generated = {
             path: file.read_bytes() for path, file in files.items() if file.is_file() and not file.is_symlink()
         }
-        return Tree({**tree.files, **generated}, tree.executable)
+        markers = {f"{path}/.gitkeep": b"" for path in self._data_directories(tree)}
+        return Tree({**tree.files, **generated, **markers}, tree.executable)
+
+    def _data_directories(self, tree: Tree) -> list[str]:
+        """The directories such as ``data`` that the clone has and git does not. Their content stays out."""
+        root = self.request.root
+        known = {*tree.files, *self.request.history.tracked}
+        tops = {path.partition("/")[0] for path in tree.files if "/" in path}
+        named = (posixpath.join(parent, name) for parent in ("", *sorted(tops)) for name in _FOR_DATA)
+        present = [path for path in named if (root / path).is_dir() and path not in known]
+        return [path for path in present if not any(file.startswith(f"{path}/") for file in known)]
 
     def prepare(self, problem: Problem) -> None:
         """Test the tools of a problem's language, and compile its dependencies unless they are in the cache."""

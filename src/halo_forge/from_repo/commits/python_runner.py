@@ -17,6 +17,7 @@ _SETTINGS = ("pyproject.toml", "setup.cfg", "tox.ini", "pytest.ini", ".pytest.in
 _MARKS_A_PROJECT = (*_SETTINGS[:-1], "setup.py", "requirements.txt", "Pipfile", "manage.py")
 _CONFIGURES_PYTEST = re.compile(r"^\[(?:tool[.:])?pytest", re.MULTILINE)  # "[tool.pytest.ini_options]"
 _CONFIGURES_DJANGO = re.compile(r"DJANGO_SETTINGS_MODULE|--ds[= ]|settings\.configure\(|django\.setup\(")
+_TEST_SETTINGS = re.compile(r"(?:\w+/)?(?:settings[/_]test(?:s|ing)?|test_settings)\.py")
 _NEEDS_PYTEST = re.compile(r"^(?:(?:import|from) pytest\b|(?:async )?def test)", re.MULTILINE)
 _NO_APPLICATION = re.compile(r"(?:^|/)(?:examples?|demos?|samples?|docs?|templates?)(?:[_-][^/]*)?/")
 
@@ -27,7 +28,8 @@ def python_runner(tree: Tree, packages: Collection[str]) -> Runner:
     directory = _project_directory(tree, tests)
     manage = _manage_py(tree)
     if manage is not None and "django" in packages and not _is_django_set_up_for_pytest(tree, packages, manage):
-        return _django(manage, tests)
+        runner = _django(manage, tests)
+        return replace(runner, command=runner.command + _django_settings(tree, manage))
     needs_pytest = any(_NEEDS_PYTEST.search(text_of(tree, path)) for path in tests)
     if "pytest" not in packages and not needs_pytest:
         return replace(UNITTEST, directory=directory, everything=_without_packages(tree, tests, directory))
@@ -61,6 +63,16 @@ def _django(manage: str, tests: Collection[str]) -> Runner:
     if not directory or any(path.startswith(f"{directory}/") for path in tests):
         return replace(DJANGO, directory=directory)
     return replace(DJANGO, command=DJANGO.command.replace("manage.py", manage))
+
+
+def _django_settings(tree: Tree, manage: str) -> str:
+    """The option that names the project's settings for tests, if ``manage.py`` leaves the settings to the shell."""
+    below = (posixpath.relpath(path, posixpath.dirname(manage) or ".") for path in tree.files if path.endswith(".py"))
+    found = [path for path in below if _TEST_SETTINGS.fullmatch(path)]
+    if b"DJANGO_SETTINGS_MODULE" in tree.files[manage] or not found:
+        return ""
+    module = min(found, key=lambda path: ("settings/" not in path, len(path), path)).removesuffix(".py")
+    return f' --settings="${{DJANGO_SETTINGS_MODULE:-{module.replace("/", ".")}}}"'
 
 
 def _project_directory(tree: Tree, tests: Collection[str]) -> str:
