@@ -63,6 +63,10 @@ def test_each_commit_gets_its_own_runner_and_the_settings_that_were_asked_for(ha
     stored_files = [file for file in (halo.directory / "mine").rglob("*") if file.is_file()]
     assert not [file for file in stored_files if TOKEN.upper().encode() in file.read_bytes()]
 
+    # A try that fails, here for the lack of .env.test, does not replace the stored value.
+    wrong = ("--env", "SHOP_TOKEN=short", "--tests", "tests")
+    assert halo("data", "from-repo", "project", "--commits", "-o", "other", *wrong, env=shell).status == 2
+
     # The values come from the cache now, and neither an agent nor a failing test shows a secret one.
     commands = ["printenv SHOP_TOKEN; echo 'twice = abs' >>app.py"]
     outputs, record = play(halo.directory / "mine", in_python, commands, halo.directory)

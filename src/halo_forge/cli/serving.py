@@ -95,7 +95,8 @@ def _write_nemo_gym(directory: Path, sessions: Sessions, host: str, port: int) -
     # NeMo Gym may run on another machine, to which "any address" says nothing.
     url = _url(socket.gethostname() if ip_address(host).is_unspecified else host, port)
     folder.write_folder(directory, url, sessions.rows(), sessions.max_steps)
-    note(f"wrote {folder.CONFIG} and {folder.ROWS} to {quote_path(str(directory))}; run NeMo Gym in that folder")
+    start = f"gym env start --config {folder.CONFIG}"
+    note(f"wrote NeMo Gym's files to {quote_path(str(directory))}; run there, with your model's options: {start}")
 
 
 @contextmanager

@@ -310,7 +310,7 @@ class OpenEpisode:
 
     def _submit(self, method: str, *arguments: object) -> Future[Any]:
         if not self._finalizer.alive:
-            raise UserError("this episode is closed; ask for its verdict before you close it")
+            raise UserError("this episode is closed; run commands and ask for its verdict before you close it")
         return self._remote.submit(method, self._key, *arguments, in_order_with=self._key)
 
 

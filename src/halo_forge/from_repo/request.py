@@ -10,6 +10,7 @@ from pathlib import Path
 
 from halo_forge.errors import UserError, quote_path
 from halo_forge.from_repo import environments
+from halo_forge.from_repo.files import is_secret
 from halo_forge.from_repo.history import History
 from halo_forge.from_repo.spec import FromRepoSpec
 
@@ -108,7 +109,10 @@ def _kept_path(root: Path, history: History, typed: str) -> str:
     for path in (Path(os.path.normpath(root / typed)), Path(os.path.realpath(typed))):
         if path.is_relative_to(root) and (name := path.relative_to(root).as_posix()) in history.tracked:
             return name
-    raise UserError(f"--keep-file {quote_path(typed)}: git tracks no such file; pass its variables with --env instead")
+    advice = "pass its variables with --env instead"
+    if tracked := sorted(path for path in history.tracked if is_secret(Path(path).name)):
+        advice = f"it tracks {', '.join(map(quote_path, tracked[:3]))}"
+    raise UserError(f"--keep-file {quote_path(typed)}: git tracks no such file; {advice}")
 
 
 def _test_path(root: Path, typed: str) -> str:

@@ -91,7 +91,7 @@ def check_forgeable(problem: Problem, *, allow_in_process: bool) -> None:
 def _warn_of_projects() -> None:
     _log.warning(
         "a project's tests run in the answer's own process, where training can learn to forge a pass; "
-        "read some rewarded answers, and pass allow_in_process=True to hide this warning"
+        "read some rewarded answers, and pass allow_in_process=True (or --allow-in-process) to hide this warning"
     )
 
 

@@ -72,7 +72,7 @@ FIX = 're.sub(r"[^a-z0-9]+", "-", s.lower()).strip("-")'
     [
         (f"## Fix\n\n```python\nreturn {FIX}\n```\n\n<!-- Tick\nthem -->\n- [x] I added tests", ""),
         (f"```diff\n-    return s\n+    return {FIX}\n```\nAlso for commas.", "\n\nAlso for commas."),
-        (f"Use `{FIX}` for that.", "\n\nUse … for that."),
+        (f"Use `{FIX}` for that.", "\n\nUse [code removed] for that."),
         (f"It is now\n\n    return {FIX[:27]}\n        {FIX[27:]}", "\n\nIt is now"),
         ("## Why\nURLs break.\n## Checklist\nThank you!\n## Notes\n", "\n\n## Why\nURLs break."),
         ('```\n<!-- a -->\nslug("a, b!") == "a-b"\n```', '\n\n```\n<!-- a -->\nslug("a, b!") == "a-b"\n```'),

@@ -6,7 +6,7 @@ import threading
 from collections import deque
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -38,6 +38,7 @@ from halo_forge.tasks.opening import OpenJudge, open_judge
 from halo_forge.tasks.repository.origins import (
     CommitOrigin,
     commit_origin,
+    commit_variables,
     remember_commits,
     remember_variables,
     setup_key,
@@ -77,7 +78,8 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
         _remember(request, log.key, found, head.own)
         projects = [_projects(request, log.key, suites, opened, cancel) for suites in found.usable]
         testers = Testers(projects, [runner for runner, _ in found.unusable], head, listener)
-        first = testers.start(candidates.test_files)
+        with _trying_variables(request, log.key, listener):
+            first = testers.start(candidates.test_files)
         if candidates.test_files and earlier is None:
             note(candidates.time_note(first.newest.cpu_s, spec.limit))
 
@@ -151,8 +153,23 @@ def _remember(request: SetRequest, key: str, found: Recognised, newest: Tree) ->
         origin.setups[setup_key(runner.ecosystems)] = linking_script(setup), setup_files
     folders = [str(request.root), str(request.output)]
     remember_commits(key, replace(origin, python=found.python or origin.python, folders=folders))
-    if request.variables:
-        remember_variables(key, request.variables)
+
+
+@contextmanager
+def _trying_variables(request: SetRequest, key: str, listener: Listener) -> Iterator[None]:
+    """Store the values of ``--env``. All sets of a repository share them, so a failed try brings the old ones back."""
+    earlier = commit_variables(key)
+    if (values := earlier | dict(request.variables)) == earlier:
+        yield
+        return
+    remember_variables(key, values)
+    try:
+        yield
+    except BaseException:
+        remember_variables(key, earlier)
+        raise
+    if changed := [name for name, value in earlier.items() if values[name] != value]:
+        listener(Note(f"warning: the new value of {', '.join(changed)} also holds for this repository's other sets"))
 
 
 class _Filling:

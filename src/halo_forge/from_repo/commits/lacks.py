@@ -45,14 +45,15 @@ def lacks_a_package(output: str) -> bool:
 
 def withheld(projects: Projects, files: CommitFiles) -> str:
     """What the tests have in the user's shell, and don't get in the sandbox."""
-    parts = ["the variables of your shell (--env NAME passes one)"]
+    other = "other " if projects.request.variables else ""
+    parts = [f"the {other}variables of your shell (--env NAME passes one)"]
     if tracked := [path for path, why in files.lacking.items() if why == MAY_BE_SECRET]:
         parts.append(f"{', '.join(map(quote_path, tracked))} (--keep-file PATH puts one into the set)")
     root, history = projects.request.root, projects.request.history
     settings = (file.name for file in sorted(root.glob(".env*")) if file.is_file())
     if untracked := [name for name in settings if name not in history.tracked]:
         parts.append(f"{', '.join(map(quote_path, untracked))}, which git does not track")
-    return f"the tests don't get {'; nor '.join(parts)}"
+    return f"the tests don't get {', or '.join(parts)}"
 
 
 def _unpassed_variables(projects: Projects, output: str) -> list[str]:
@@ -66,10 +67,10 @@ def what_lacks(projects: Projects, files: CommitFiles, trial: Trial) -> Iterator
     """What the sandbox lacks, as far as the output of a failure names it, each with its remedy."""
     output, root = f"{trial.output()}\n{trial.first.report}"[:_MOST_READ], projects.request.root
     missing = sorted(missing_names(output))
-    if found := _NO_SERVER.search(output):
+    if _NO_SERVER.search(output):
         yield (
-            f"the tests need a database or another server ({quote(found[0])}), and halo-forge starts none; choose "
-            "tests without one with --tests, or select SQLite with --env"
+            "the tests need a database or another server, and the sandbox can reach none, not even on this machine; "
+            "choose other tests with --tests, or pass a variable that selects SQLite with --env"
         )
     for path, why in files.lacking.items():
         if re.search(rf"(?<![\w-]){re.escape(Path(path).name)}(?![\w-])", output):

@@ -33,7 +33,7 @@ class Quotes:
     def removed_from(self, text: str) -> str:
         """The text without the code blocks that quote the change, and without such quotes in its prose."""
         text = _BLOCK.sub(lambda block: "" if self.first_in(block[0]) else block[0], text)
-        text = _SPAN.sub(lambda span: "…" if self.first_in(span[0]) else span[0], text)
+        text = _SPAN.sub(lambda span: "[code removed]" if self.first_in(span[0]) else span[0], text)
         lines = "\n".join(line for line in text.split("\n") if not self.first_in(line))
         # A quote may also be wrapped over several lines.
         return "\n\n".join(part for part in lines.split("\n\n") if not self.first_in(part))

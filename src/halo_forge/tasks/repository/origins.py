@@ -77,7 +77,7 @@ def remember_commits(key: str, origin: CommitOrigin) -> None:
 
 def remember_variables(key: str, variables: Mapping[str, str]) -> None:
     """Store the values of ``--env`` for the tasks of a repository, in a file that only this user can read."""
-    file, content = _file(("variables", key)), json.dumps(commit_variables(key) | dict(variables))
+    file, content = _file(("variables", key)), json.dumps(dict(variables))
     with store_errors(file), open(file, "w", opener=lambda path, flags: os.open(path, flags, 0o600)) as stream:
         stream.write(content)
 
