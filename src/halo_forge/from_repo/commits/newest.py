@@ -89,7 +89,7 @@ def _noting_a_wait(listener: Listener) -> Iterator[None]:
     before_s = _cpu_s_of_children()
 
     def look() -> None:
-        if _cpu_s_of_children() - before_s < _WAITING_SHARE * _WAITING_S:
+        if _cpu_s_of_children() - before_s < _WAITING_SHARE * _WAITING_S and not _a_child_wants_a_cpu():
             advice = "if they wait for one of those, press Ctrl-C, and choose other tests with --tests"
             lacks = "the sandbox has no network, and halo-forge starts no database or other server"
             listener(Note(f"note: the tests have hardly used a CPU for {_WAITING_S} s; {lacks}; {advice}"))
@@ -110,6 +110,15 @@ def _cpu_s_of_children() -> float:
         with suppress(psutil.Error):
             total_s += sum(process.cpu_times()[:4])
     return total_s
+
+
+def _a_child_wants_a_cpu() -> bool:
+    """On a busy machine, tests that compute get little CPU time too."""
+    for process in psutil.Process().children(recursive=True):
+        with suppress(psutil.Error):
+            if process.status() == psutil.STATUS_RUNNING:
+                return True
+    return False
 
 
 def _notes(projects: Projects, files: CommitFiles, commands: Commands, trial: Trial, log: Path) -> Iterator[str]:
