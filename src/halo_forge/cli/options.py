@@ -272,7 +272,7 @@ class AgentOptions(Options):
         Option(
             "--agent/--no-agent",
             help="Let the model work on each problem in a shell. Then --samples is 1, and --max-tokens 4096 a reply.",
-            show_default="only for SWE-bench",
+            show_default="for SWE-bench and tasks from commits",
         ),
     ] = None
     agent_format: Annotated[

@@ -10,9 +10,11 @@ import pytest
 
 from halo_forge._util.masking import masked, secrets_among
 from halo_forge.from_repo import environments
+from halo_forge.from_repo.commits.lacks import LostPackages
 from halo_forge.from_repo.commits.python_runner import python_runner
 from halo_forge.from_repo.commits.runners import PYTEST
 from halo_forge.from_repo.history import History
+from halo_forge.from_repo.screening import LeftOut, Reason
 from halo_forge.project import Tree
 from support.histories import commit, git, write
 
@@ -37,6 +39,7 @@ DJANGO = {"manage.py": "import django", "shop/tests.py": CASE}
         ({"tests/test_a.py": CASE}, "", "", "python -m unittest $(find tests -name 'test*.py' | sort)"),
         ({"test_a.py": "def test_a(): pass"}, "", "", "python -m pytest"),
         ({"backend/pyproject.toml": "", "backend/tests/test_a.py": CASE}, "pytest", "backend", "python -m pytest"),
+        ({"app/__init__.py": "", "app/manage.py": "", "app/tests/test_a.py": CASE}, "pytest", "", "python -m pytest"),
         ({"tests/requirements.txt": "", "tests/test_a.py": CASE}, "pytest", "", "python -m pytest"),
     ],
 )
@@ -97,3 +100,10 @@ def test_only_values_that_may_be_secret_are_masked() -> None:
     secrets = secrets_among(variables, [b'default("shop.settings")'])
     shown = b'test shop.settings a&b7 a&amp;b7 db://me:\\"pw\\"@host'
     assert masked(shown, secrets) == b"test shop.settings ${API_KEY} ${API_KEY} ${URL}"
+
+
+def test_a_package_that_only_old_commits_need_is_named_once() -> None:
+    detail = "E   ModuleNotFoundError: No module named 'flask_allows'"
+    lost, left_out = LostPackages(), LeftOut(id="a", reason=Reason.TESTS_DO_NOT_RUN, detail=detail)
+    notes = [lost.note_after(left_out) or "" for _ in range(5)]
+    assert ["'flask_allows', which is missing" in note for note in notes] == [False, False, True, False, False]

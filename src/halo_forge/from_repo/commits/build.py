@@ -17,6 +17,7 @@ from halo_forge.from_repo.commits.candidates import Candidates, find_candidates
 from halo_forge.from_repo.commits.describing import Describer, destination
 from halo_forge.from_repo.commits.growing import check_again, installed_versions
 from halo_forge.from_repo.commits.incremental import IncrementalVerifier
+from halo_forge.from_repo.commits.lacks import LostPackages
 from halo_forge.from_repo.commits.log import Entry, Log
 from halo_forge.from_repo.commits.maker import Draft, Screened, TaskMaker, id_of
 from halo_forge.from_repo.commits.projects import Projects
@@ -194,6 +195,7 @@ class _Filling:
         spec = maker.request.spec
         limit = len(folder.problems) + total if spec.limit is None else spec.limit
         running = deque[Future[Screened | LeftOut]]()
+        lost_packages = LostPackages()
         pool = ThreadPoolExecutor(spec.worker_count, "screening")
         try:
             while True:
@@ -212,6 +214,8 @@ class _Filling:
                 else:
                     listener(Counted("tasks", len(folder.problems), limit))
                 screened = running.popleft().result()
+                if isinstance(screened, LeftOut) and (line := lost_packages.note_after(screened)) is not None:
+                    listener(Note(line))
                 folder.add(screened if isinstance(screened, LeftOut) else maker.record(screened, folder.flaky_tests))
         finally:
             pool.shutdown(cancel_futures=True)

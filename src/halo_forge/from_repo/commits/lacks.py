@@ -6,6 +6,7 @@ import os
 import re
 import shlex
 import shutil
+from collections import Counter
 from collections.abc import Iterator
 from importlib.metadata import distributions
 from pathlib import Path
@@ -17,6 +18,7 @@ from halo_forge.from_repo.commits import builds
 from halo_forge.from_repo.commits.projects import Projects
 from halo_forge.from_repo.commits.trees import MAY_BE_SECRET, NOT_CHECKED_OUT, CommitFiles
 from halo_forge.from_repo.commits.trials import Trial
+from halo_forge.from_repo.screening import LeftOut, Reason
 from halo_forge.languages import Language
 from halo_forge.project import Tree
 from halo_forge.tasks.project.messages import missing_names
@@ -35,12 +37,29 @@ _UNSET_VARIABLE = re.compile(
     r"KeyError: '([A-Z][A-Z0-9_]+)'|Set the ([A-Z][A-Z0-9_]+) environment variable"
     r"|define the environment variable ([A-Z][A-Z0-9_]+)"
 )
+_COMMITS_BEFORE_A_NOTE = 3
 _OF_ANY_SHELL = re.compile(r"(?:LC|XDG|SSH|LS|CONDA|VIRTUAL|PYTEST)_")
 
 
 def lacks_a_package(output: str) -> bool:
     """Whether a package manager says that it would have to download something."""
     return _NOT_IN_CACHE.search(output) is not None
+
+
+class LostPackages:
+    """Counts the commits whose tests need a package that is not installed, such as one that the project has dropped."""
+
+    def __init__(self) -> None:
+        self._counts = Counter[str]()
+
+    def note_after(self, left_out: LeftOut) -> str | None:
+        """A note for the user, once for each package, when it has cost several commits."""
+        names = missing_names(left_out.detail) if left_out.reason is Reason.TESTS_DO_NOT_RUN else set()
+        self._counts.update(names)
+        if not (lost := sorted(name for name in names if self._counts[name] == _COMMITS_BEFORE_A_NOTE)):
+            return None
+        advice = "install it and repeat the command, or leave the older commits out with --since"
+        return f"note: the tests of {_COMMITS_BEFORE_A_NOTE} commits need {quote(lost[0])}, which is missing; {advice}"
 
 
 def withheld(projects: Projects, files: CommitFiles) -> str:

@@ -82,7 +82,8 @@ def _project_directory(tree: Tree, tests: Collection[str]) -> str:
     counts = Counter(str(parent) for path in tests for parent in PurePosixPath(path).parents[:-1])
     with_most = [name for name, count in counts.items() if 2 * count > len(tests) and not is_test_file(f"{name}/")]
     projects = [name for name in with_most if any(f"{name}/{file}" in tree.files for file in _MARKS_A_PROJECT)]
-    return min(projects, key=len, default="")
+    # A package is no project, although that of a Flask application may have a manage.py.
+    return min((name for name in projects if f"{name}/__init__.py" not in tree.files), key=len, default="")
 
 
 def _without_packages(tree: Tree, tests: Collection[str], directory: str) -> str:
