@@ -14,7 +14,7 @@ from halo_forge.project import Roles, Tree, comes_with_tests
 SOURCES = {
     "a.py": (
         'class A:\n    @property\n    def f(\n        self, x: int = 1\n    ) -> str: return "BODY"\n'
-        "    def _g(self):\n        local = 1\n        self.size = 2\nLIMIT: int = 5\n",
+        "    def _g(self):\n        # one\n        # two\n        local = 1\n        self.size = 2\nLIMIT: int = 5\n",
         ["class A", "@property def f( self, x: int = 1 ) -> str", "self.size", "LIMIT: int"],
         ["def _g(self)"],
     ),

@@ -265,6 +265,9 @@ class _Reader:
         start = first
         while start.prev_named_sibling is not None and start.prev_named_sibling.type in _DECORATORS:
             start = start.prev_named_sibling
+        # Python's grammar puts the first comments of a body before it. They may explain the solution.
+        while value is not None and value.prev_sibling is not None and value.prev_sibling.type == "comment":
+            value = value.prev_sibling
         end = node.end_byte if value is None else value.start_byte
         indent = " " * start.start_point.column
         text = textwrap.dedent(indent + self.source[start.start_byte : end].decode(errors="replace"))
