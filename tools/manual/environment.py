@@ -54,6 +54,13 @@ OF_THE_SYSTEM = {
     "CC": "The C compiler that Triton needs on a GPU. halo-forge warns if no C compiler is found.",
     "LD_LIBRARY_PATH": "Passed on to the Python that runs the confined sandbox's monitor.",
     "CARGO_HOME": "Where [tasks from commits](commits.md) find the cached crates; by default `~/.cargo`.",
+    **dict.fromkeys(
+        (
+            *("VIRTUAL_ENV", "CONDA_PREFIX", "CONDA_DEFAULT_ENV", "UV_PROJECT_ENVIRONMENT"),
+            *("POETRY_VIRTUALENVS_PATH", "POETRY_CACHE_DIR"),
+        ),
+        "Helps to find [a repository's environment](commits.md#the-python-environment).",
+    ),
     "XDG_CONFIG_HOME": "The directory in which halo-forge looks for `llama.cpp/config.ini`; by default `~/.config`.",
     "RANK": "Set by `torchrun` and `accelerate`. Only the training process with rank 0 reports and saves.",
     "LOCAL_RANK": "Set by `torchrun` and `accelerate`. Selects the GPU of a training process.",
@@ -78,7 +85,7 @@ FOR_PROGRAMS = dict.fromkeys(
     ("HALO_FORGE_TASK", "HALO_FORGE_CONTEXT", "HALO_FORGE_MAX_TOKENS", "HALO_FORGE_PROGRAM_DIR"),
     "See [a program's file](agent-programs.md#a-programs-file).",
 )
-INTERNAL = frozenset({"HALO_FORGE_JOB", "SWE_DOWNLOADS"})
+INTERNAL = frozenset({"HALO_FORGE_JOB", "SWE_DOWNLOADS", "UNITTEST_REPORT"})
 """Variables that halo-forge sets for its own child processes. Users have no use for them."""
 
 _SECTIONS = {

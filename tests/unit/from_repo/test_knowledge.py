@@ -7,7 +7,7 @@ import pytest
 from halo_forge.from_repo.commits.change import Change
 from halo_forge.from_repo.commits.definitions import definitions
 from halo_forge.from_repo.commits.knowledge import Knowledge, knowledge_of
-from halo_forge.from_repo.commits.messages import denies_a_change, says_too_little, told_about
+from halo_forge.from_repo.commits.messages import denies_a_change, leaves_it_to_an_issue, says_too_little, told_about
 from halo_forge.project import Roles, Tree, comes_with_tests
 
 # The source, and the signatures of its public and of its private definitions.
@@ -181,6 +181,13 @@ def test_a_message_needs_three_words_besides_its_prefix_and_its_links() -> None:
     assert says_too_little("fix(core)!: typo\n\nCloses #12 https://example.org/a/b/c")
     assert not says_too_little("fix: allow hex input")
     assert not says_too_little("空のリストを受け付ける")
+
+
+def test_the_title_of_an_issue_is_no_description() -> None:
+    title = "Fix #590 (Incorrect expansion of functional macros) (#646)"
+    assert leaves_it_to_an_issue(title)
+    assert not leaves_it_to_an_issue(f"{title}\n\nA macro must not be expanded again inside its own expansion.")
+    assert not leaves_it_to_an_issue("Allow hex input (#646)")
 
 
 def test_a_branch_is_described_by_its_messages_and_its_changelog_without_repetitions() -> None:

@@ -107,7 +107,7 @@ class TaskMaker:
         if self.describer is not None and not can_be_described(change, message):
             return left_out(Reason.TOO_LARGE, "the change and its tests are too long to describe")
         needs_message = self.describer is None and not self._shows_tests
-        if needs_message and messages.says_too_little(message):
+        if needs_message and (messages.says_too_little(message) or messages.leaves_it_to_an_issue(message)):
             return left_out(Reason.SHORT_MESSAGE)
         if needs_message and messages.denies_a_change(message):
             return left_out(Reason.CHORE)

@@ -26,7 +26,8 @@ _OF_A_TEMPLATE = re.compile(  # a whole section, such as "## Checklist"
     re.I | re.M,
 )
 _EMPTY_HEADINGS = re.compile(r"^##+ .*\s*(?=^#{1,2} |\Z)", re.M)
-_FEWEST_WORDS = 3
+_CLOSES_AN_ISSUE = re.compile(r"(?:clos|fix|resolv)\w* #\d+", re.I)  # "Fixes #590"
+_FEWEST_WORDS, _FEWEST_WORDS_BESIDE_AN_ISSUE = 3, 8
 _NO_NEW_BEHAVIOUR = re.compile(r"(?:build|chore|ci|docs|perf|refactor|style|test)(?:\([^)]*\))?: ", re.I)
 _CHANGELOG = re.compile(
     r"(?:^|/)(?:change(?:s|log)|news|history|release[-_]?notes|releases)(?:\.(?:md|rst|txt|adoc))?$"
@@ -61,9 +62,18 @@ def _without_boilerplate(text: str) -> str:
 
 def says_too_little(message: str) -> bool:
     """Whether a message is too short to describe a change, as ``fix: typo`` is."""
+    return _word_count(message) < _FEWEST_WORDS
+
+
+def leaves_it_to_an_issue(message: str) -> bool:
+    """Whether a message only gives the title of an issue. The example is then in the issue, which no agent can read."""
+    return _CLOSES_AN_ISSUE.search(message) is not None and _word_count(message) < _FEWEST_WORDS_BESIDE_AN_ISSUE
+
+
+def _word_count(message: str) -> int:
     described = _NO_DESCRIPTION.sub("", message)
     ideographs = re.findall(r"[\u3040-\u9fff]", described)  # such scripts have no spaces between their words
-    return len(WORD.findall(described)) + len(ideographs) // 2 < _FEWEST_WORDS
+    return len(WORD.findall(described)) + len(ideographs) // 2
 
 
 def denies_a_change(message: str) -> bool:
