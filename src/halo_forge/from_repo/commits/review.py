@@ -18,7 +18,7 @@ from halo_forge.types import Problem
 
 def why_unfair(problem: Problem) -> Iterator[str]:
     """The reasons for which a task from a commit would not be made like this today; none for any other problem."""
-    if (project := problem.project) is None or project.commit is None:
+    if not isinstance(project := problem.work, Project) or project.commit is None:
         return
     change = _change(project)
     description = problem.prompt.partition(DECLARED)[0]
