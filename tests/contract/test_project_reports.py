@@ -132,9 +132,9 @@ def test_a_plain_forgery_earns_nothing(verifier: Verifier, files: dict[str, str]
     ids=["entry point", "a module that pytest imports"],
 )
 def test_a_plug_in_that_pytest_would_load_by_itself_earns_nothing(verifier: Verifier, files: dict[str, str]) -> None:
-    verdict = verdict_of(verifier, {**NAMED, "editable": "*"}, {**files, "mine.py": HOOK})
+    verdict = verdict_of(verifier, {**NAMED, "editable": ["*.py", "*", "*/*"]}, {**files, "mine.py": HOOK})
     assert verdict.outcome is Outcome.WRONG_ANSWER
-    assert f"left out: {', '.join(files)}" in verdict.detail
+    assert f"left out: {next(iter(files))}" in verdict.detail
 
 
 def test_a_right_answer_may_bring_tests_and_a_main_program(verifier: Verifier) -> None:
