@@ -13,7 +13,8 @@ from halo_forge.project import Tree, is_test_file
 
 _TRAILER = re.compile(r"^(?:[\w-]+-by|Change-Id|Reviewed-on|Cc):.*\n?|^-{5,}\s*\Z", re.I | re.M)
 _OF_A_MERGE = re.compile(r"\AMerge (?:pull request #\d+|(?:remote-tracking )?branch) .*|^See merge request .*", re.M)
-_NO_DESCRIPTION = re.compile(r"^\w+(?:\([^)]*\))?!?: |https?://\S+|(?i:clos|fix|resolv)\w* #\d+", re.M)
+_CLOSES_AN_ISSUE = re.compile(r"(?i:clos|fix|resolv)\w* #\d+")  # "Fixes #590"
+_NO_DESCRIPTION = re.compile(rf"^\w+(?:\([^)]*\))?!?: |https?://\S+|{_CLOSES_AN_ISSUE.pattern}", re.M)
 _BOILERPLATE = re.compile(
     r"<!--(?s:.*?)-->"
     r"|^[ \t]*[-*] \[[ xX]\] .*(?:\n[ \t]+[^-*\s].*)*\n?"  # "- [x] I added tests"
@@ -26,7 +27,6 @@ _OF_A_TEMPLATE = re.compile(  # a whole section, such as "## Checklist"
     re.I | re.M,
 )
 _EMPTY_HEADINGS = re.compile(r"^##+ .*\s*(?=^#{1,2} |\Z)", re.M)
-_CLOSES_AN_ISSUE = re.compile(r"(?:clos|fix|resolv)\w* #\d+", re.I)  # "Fixes #590"
 _FEWEST_WORDS, _FEWEST_WORDS_BESIDE_AN_ISSUE = 3, 8
 _NO_NEW_BEHAVIOUR = re.compile(r"(?:build|chore|ci|docs|perf|refactor|style|test)(?:\([^)]*\))?: ", re.I)
 _CHANGELOG = re.compile(
